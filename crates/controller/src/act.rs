@@ -13,7 +13,7 @@ pub(crate) async fn act(writer: &Writer, action: Action) -> WriteOutcome {
         Action::RemoveFinalizer { object, version } => writer.remove_finalizer(&object, version).await,
         Action::DeleteSpeaker(node) => writer.delete_speaker(&node).await,
         Action::Emit(event) => {
-            let message = format!("an Event is not a write on its object ({})", event.reason);
+            let message = format!("an Event cannot be sent as an object write ({})", event.reason);
             WriteOutcome::Refused { code: 0, message }
         }
     }

@@ -5,14 +5,14 @@ use std::time::Duration;
 use ironlb_k8s::{ClusterArgs, duration};
 use ironlb_telemetry::TelemetryArgs;
 
-/// Assigns addresses to Services: one replica decides, the others wait.
+/// Assigns addresses to Services. One replica is the leader, and the others are on standby.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// The cluster.
     #[command(flatten)]
     pub cluster: ClusterArgs,
 
-    /// The name of this replica. It is part of the holder's name in the leader's Lease.
+    /// The name of this replica. Used in the holder identity of the leader election Lease.
     #[arg(long, env = "POD_NAME", default_value = "ironlb-controller")]
     pub pod_name: String,
 

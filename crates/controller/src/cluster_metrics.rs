@@ -13,95 +13,115 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
     Metric::gauge(
         "ironlb_eip_addresses",
         &["eip", "family"],
-        "The size of an Eip: the addresses that it can allocate, without excluded ones \
-         and those of nodes and gateways.",
+        "Number of addresses that the Eip can allocate, not counting excluded, node and gateway addresses.",
         |all, series| add_per_family(all, series, |one| real(one.size)),
     ),
-    Metric::gauge("ironlb_eip_addresses_used", &["eip", "family"], "Addresses that Services have.", |all, series| {
-        add_per_family(all, series, |one| one.used as f64);
-    }),
+    Metric::gauge(
+        "ironlb_eip_addresses_used",
+        &["eip", "family"],
+        "Number of addresses assigned to Services.",
+        |all, series| {
+            add_per_family(all, series, |one| one.used as f64);
+        },
+    ),
     Metric::gauge(
         "ironlb_eip_addresses_reserved",
         &["eip", "family"],
-        "Addresses in `spec.reservations`, used or not.",
+        "Number of addresses in `spec.reservations`, whether or not they are in use.",
         |all, series| add_per_family(all, series, |one| real(one.size - one.open)),
     ),
     Metric::gauge(
         "ironlb_eip_addresses_free",
         &["eip", "family"],
-        "Addresses that are neither used nor reserved. This includes addresses in a conflict.",
+        "Number of addresses that are neither in use nor reserved, including addresses with a conflict.",
         |all, series| add_per_family(all, series, |one| real(one.free)),
     ),
     Metric::gauge(
         "ironlb_eip_full_by_design",
         &["eip", "family"],
-        "1 if nobody expects free addresses: the Eip has fewer than 10 without a reservation, \
-         lists only single addresses, is disabled, or is being deleted.",
+        "1 if the Eip is not expected to have free addresses: it has fewer than 10 unreserved addresses, lists only \
+         single addresses, is disabled, or is being deleted.",
         |all, series| add_per_family(all, series, |one| one.is_full_by_design.into()),
     ),
     Metric::gauge(
         "ironlb_eip_conflicts",
         &["eip"],
-        "Addresses of the Eip that a host outside the cluster uses.",
+        "Number of addresses in the Eip that are in use by a host outside the cluster.",
         |all, series| add_per_eip(all, series, |eip| eip.conflicts as f64),
     ),
     Metric::gauge(
         "ironlb_services_assigned",
         &["service_namespace", "reason"],
-        "Services that have an address, by the reason of their condition `ironlb.io/AddressAssigned`.",
+        "Number of Services that have an address, by the reason in their `ironlb.io/AddressAssigned` condition.",
         |all, series| all.assigned.iter().for_each(|((namespace, reason), n)| series.add(&[namespace, reason], *n)),
     ),
     Metric::gauge(
         "ironlb_services_waiting",
         &["service_namespace", "reason"],
-        "Services that wait for an address. `StatusNotWritten`: there is an address, \
-         but the controller has not written it into the status.",
+        "Number of Services waiting for an address. `StatusNotWritten` means that the controller has chosen an address \
+         but has not written it to the status.",
         |all, series| all.waiting.iter().for_each(|((namespace, reason), n)| series.add(&[namespace, reason], *n)),
     ),
     Metric::gauge(
         "ironlb_addresses_announced",
         &["eip", "service_namespace", "reason"],
-        "Addresses that are announced, by a reason such as `Layer2`, `Bgp` or `External`.",
+        "Number of announced addresses, by reason, such as `Layer2`, `Bgp` or `External`.",
         |all, series| count_addresses(all, series, ConditionStatus::True),
     ),
     Metric::gauge(
         "ironlb_addresses_unannounced",
         &["eip", "service_namespace", "reason"],
-        "Addresses that no node announces or that get no answer, by the reason of the condition \
-         `ironlb.io/Announced`. With `bgp.enabled`, one failed protocol is enough.",
+        "Number of addresses that no node announces or that do not respond, by the reason in the `ironlb.io/Announced` \
+         condition. With `bgp.enabled`, an address is counted if either protocol fails.",
         |all, series| count_addresses(all, series, ConditionStatus::False),
     ),
     Metric::gauge(
         "ironlb_addresses_unknown",
         &["eip", "service_namespace", "reason"],
-        "Addresses for which the controller cannot tell whether a node announces them, by the same reason.",
+        "Number of addresses whose announcement state is unknown, by the reason in the `ironlb.io/Announced` \
+         condition.",
         |all, series| count_addresses(all, series, ConditionStatus::Unknown),
     ),
     Metric::gauge(
         "ironlb_objects_with_problems",
         &["kind", "reason"],
-        "Objects with a problem, such as `InvalidField`, `EipOverlap` or `DuplicateRouterId`.",
+        "Number of objects with a problem, such as `InvalidField`, `EipOverlap` or `DuplicateRouterId`.",
         |all, series| all.problems.iter().for_each(|((kind, reason), n)| series.add(&[kind, reason], *n)),
     ),
     Metric::gauge(
         "ironlb_speaker_state",
         &["speaker", "state"],
-        "1 for each node. `Ready`; `NotReady` if its speaker starts or its report has expired; \
-         `Absent` if no speaker has reported.",
+        "1 for each node. `state` is `Ready`, `NotReady` (the speaker is starting or its report has expired), or \
+         `Absent` (no speaker has reported).",
         |all, series| all.speakers.iter().for_each(|(node, state)| series.add(&[node, &state.category()], 1)),
     ),
 ];
 
 pub(crate) static OPENELB: &[Metric<Overview>] = &[
-    Metric::gauge("addresses_total", &["eipName"], "The size of an Eip, in both families.", |all, series| {
-        add_per_eip(all, series, |eip| eip.capacities.iter().map(|one| real(one.size)).sum());
-    }),
-    Metric::gauge("addresses_in_use_total", &["eipName"], "Addresses that Services have.", |all, series| {
-        add_per_eip(all, series, |eip| eip.capacities.iter().map(|one| one.used as f64).sum());
-    }),
-    Metric::gauge("services_allocated_total", &["eipName"], "Services with an address of the Eip.", |all, series| {
-        add_per_eip(all, series, |eip| eip.services as f64);
-    }),
+    Metric::gauge(
+        "addresses_total",
+        &["eipName"],
+        "Number of addresses in the Eip, across both IP families.",
+        |all, series| {
+            add_per_eip(all, series, |eip| eip.capacities.iter().map(|one| real(one.size)).sum());
+        },
+    ),
+    Metric::gauge(
+        "addresses_in_use_total",
+        &["eipName"],
+        "Number of addresses assigned to Services.",
+        |all, series| {
+            add_per_eip(all, series, |eip| eip.capacities.iter().map(|one| one.used as f64).sum());
+        },
+    ),
+    Metric::gauge(
+        "services_allocated_total",
+        &["eipName"],
+        "Number of Services with an address from the Eip.",
+        |all, series| {
+            add_per_eip(all, series, |eip| eip.services as f64);
+        },
+    ),
 ];
 
 /// The metrics with a series for each address.
@@ -123,7 +143,7 @@ pub(crate) static ADDRESSES: &[Metric<Overview>] = &[
     Metric::gauge(
         "ironlb_address_owned_timestamp_seconds",
         &["address"],
-        "For each address in Layer 2: when its owner took it, in Unix time.",
+        "For each address in Layer 2, the Unix time at which its current owner acquired it.",
         |all, series| {
             for state in all.distinct_addresses() {
                 if let Some((_, Some(since))) = state.owner {

@@ -42,31 +42,36 @@ static CONTROLLER: &[Metric<Counts>] = &[
     Metric::gauge("ironlb_controller_leading", &[], "1 on the leader, 0 on the other replicas.", |counts, series| {
         series.add(&[], counts.is_leading);
     }),
-    Metric::counter("ironlb_controller_terms_total", &[], "How often this replica became leader.", |counts, series| {
-        series.add(&[], counts.terms);
-    }),
+    Metric::counter(
+        "ironlb_controller_terms_total",
+        &[],
+        "Number of times this replica became the leader.",
+        |counts, series| {
+            series.add(&[], counts.terms);
+        },
+    ),
     Metric::counter(
         "ironlb_controller_terms_lost_total",
         &[],
-        "How often this replica lost the lead without a shutdown, \
-         because it did not renew its Lease in time or another replica took it.",
+        "Number of times this replica lost leadership unexpectedly, because it did not renew its Lease in time or \
+         another replica acquired it.",
         |counts, series| series.add(&[], counts.terms_lost),
     ),
     Metric::counter(
         "ironlb_controller_writes_total",
         &["action", "outcome"],
-        "Writes on objects. `Written` is the normal outcome.",
+        "Number of object writes. `Written` is the normal outcome.",
         |counts, series| counts.writes.iter().for_each(|((action, outcome), n)| series.add(&[action, outcome], *n)),
     ),
     Metric::gauge(
         "ironlb_controller_writes_retrying",
         &[],
-        "Objects whose last write failed. The controller tries again.",
+        "Number of objects whose last write failed and will be retried.",
         |counts, series| series.add(&[], counts.retrying),
     ),
     Metric::histogram(
         "ironlb_controller_decision_seconds",
-        "The time for one decision about the whole cluster.",
+        "Time taken to compute the desired state of the whole cluster.",
         |counts, series| series.add_histogram(&counts.decision),
     ),
 ];
@@ -74,7 +79,7 @@ static CONTROLLER: &[Metric<Counts>] = &[
 static EVENTS: &[Metric<Events>] = &[Metric::counter(
     "ironlb_controller_events_total",
     &["outcome"],
-    "Kubernetes Events: `Written`, `Failed`, or `Dropped` because too many waited.",
+    "Number of Kubernetes Events, by outcome: `Written`, `Failed`, or `Dropped` because the queue was full.",
     |events, series| {
         let all = events.counters();
         for (outcome, counter) in [("Written", &all.written), ("Failed", &all.failed), ("Dropped", &all.dropped)] {

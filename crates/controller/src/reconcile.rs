@@ -156,7 +156,7 @@ async fn list_before_leading(context: &Context, term: &Term, ended: &Cancellatio
 
         warn!(
             { fields::ERROR } = %error,
-            "cannot list the Services and Eips again; trying again before the first decision"
+            "cannot relist Services and Eips; trying again before reconciling"
         );
         tokio::select! {
             () = tokio::time::sleep(PAUSE) => (),
@@ -299,10 +299,10 @@ impl Leader {
         if only_observes {
             warn!(
                 { fields::OBJECT } = snapshot.openelb.join(", "),
-                "OpenELB runs in this cluster; ironlb only observes until OpenELB is removed"
+                "OpenELB is installed in this cluster; ironlb only observes until OpenELB is removed"
             );
         } else {
-            info!("OpenELB was removed; ironlb assigns and announces addresses now");
+            info!("OpenELB was removed; ironlb now assigns and announces addresses");
         }
     }
 
@@ -311,14 +311,14 @@ impl Leader {
             if other.serves_classless {
                 warn!(
                     { fields::OBJECT } = other.to_string(),
-                    "another load balancer serves Services without a class, so ironlb gives them no new address; \
-                     remove it, or {}",
+                    "another load balancer serves Services without a class, so ironlb does not assign them new \
+                     addresses; remove it, or {}",
                     other.product.limit()
                 );
             } else {
                 info!(
                     { fields::OBJECT } = other.to_string(),
-                    "another load balancer is in this cluster and serves only Services with its class"
+                    "found another load balancer that serves only Services with its class"
                 );
             }
         }
@@ -339,7 +339,7 @@ impl Leader {
                 warn!(
                     { fields::OBJECT } = issue.object.to_string(),
                     { fields::ERROR } = issue.message,
-                    "cannot read this object; ironlb ignores it"
+                    "cannot read this object; ignoring it"
                 );
                 self.context.events.send(unreadable_event(issue, uid));
             }
@@ -394,15 +394,15 @@ impl Leader {
             WriteOutcome::Refused { code, message } => {
                 warn!(
                     { fields::OBJECT } = object,
-                    action, code, message, "the API server refused a write; trying again later"
+                    action, code, message, "the API server rejected a write; trying again later"
                 );
             }
             WriteOutcome::Unreachable { message } => {
-                debug!({ fields::OBJECT } = object, action, message, "no answer to a write");
+                debug!({ fields::OBJECT } = object, action, message, "no response to a write");
                 self.pause_until = Some(now + PAUSE);
             }
             WriteOutcome::Unknown { message } => {
-                debug!({ fields::OBJECT } = object, action, message, "no answer to a write");
+                debug!({ fields::OBJECT } = object, action, message, "no response to a write");
                 // If other writes get answers, one slow object (perhaps with a webhook) does not delay them.
                 let others_get_answers = self.answered_at.is_some_and(|at| now.since(at) < REQUEST_TIMEOUT);
                 if !others_get_answers {
@@ -414,7 +414,7 @@ impl Leader {
             }
             written => {
                 self.throttled.succeeded();
-                debug!({ fields::OBJECT } = object, action, outcome = written.category(), "wrote");
+                debug!({ fields::OBJECT } = object, action, outcome = written.category(), "write completed");
             }
         }
 

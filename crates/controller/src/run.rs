@@ -36,7 +36,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let Args { cluster, pod_name, conflict_quarantine, telemetry } = args;
     telemetry.start_logging()?;
     let version = env!("CARGO_PKG_VERSION");
-    info!(version, commit, pod = pod_name, namespace = cluster.namespace, "controller starts");
+    info!(version, commit, pod = pod_name, namespace = cluster.namespace, "starting controller");
 
     let mut tasks = JoinSet::new();
     let readiness = Readiness::new();
@@ -115,7 +115,7 @@ async fn lead_whenever_elected(context: Context, mut leadership: Leadership, shu
         };
         // The election task has ended. `run` detects this too.
         let Some(term) = term else { return };
-        info!(was_free = term.was_free, "leading");
+        info!(was_free = term.was_free, "became the leader");
         context.metrics.began_leading();
 
         let ended = shutdown.child_token();
@@ -125,7 +125,7 @@ async fn lead_whenever_elected(context: Context, mut leadership: Leadership, shu
         tokio::select! {
             () = &mut work => (),
             () = watched.ended() => {
-                warn!("no longer leading: the Lease could not be renewed in time, or another replica took it");
+                warn!("lost leadership: the Lease could not be renewed in time, or another replica acquired it");
                 context.metrics.lost_leadership();
                 ended.cancel();
                 work.await;
@@ -147,7 +147,7 @@ async fn open_when_listed(stores: Arc<Stores>, settings: Settings, gate: Gate) -
                 warn!(
                     { fields::KIND } = awaited.kind,
                     { fields::ERROR } = trouble,
-                    "not ready: waiting for the list of these objects"
+                    "not ready: waiting for the initial list of this resource"
                 );
             }
         }
@@ -166,8 +166,8 @@ fn identity(pod_name: &str) -> anyhow::Result<String> {
 /// The error for a task that must not end before the process.
 fn unexpected_end(ended: Option<Result<&'static str, tokio::task::JoinError>>) -> anyhow::Error {
     match ended {
-        Some(Ok(task)) => anyhow::anyhow!("the task of {task} has ended"),
-        Some(Err(error)) => anyhow::Error::new(error).context("a task has failed"),
-        None => anyhow::anyhow!("every task has ended"),
+        Some(Ok(task)) => anyhow::anyhow!("task exited unexpectedly: {task}"),
+        Some(Err(error)) => anyhow::Error::new(error).context("a task failed"),
+        None => anyhow::anyhow!("all tasks exited unexpectedly"),
     }
 }

@@ -139,7 +139,7 @@ async fn publish_all(subscription: Subscription, publish: watch::Sender<Arc<Inte
 async fn read_after_change(mut subscription: Subscription) -> Result<(Subscription, Interfaces), ReadError> {
     let is_connected = subscription.changed().await;
     if !is_connected {
-        warn!("netlink connection ended");
+        warn!("netlink connection closed; reconnecting");
         return subscribe().await;
     }
 
@@ -166,7 +166,7 @@ pub async fn count_changes(changes: watch::Sender<u64>) {
                         changes.send_modify(|count| *count += 1);
                     }
                 }
-                warn!("netlink connection ended");
+                warn!("netlink connection closed; reconnecting");
             }
             Err(error) => warn!(%error, "cannot watch the node's addresses; trying again"),
         }

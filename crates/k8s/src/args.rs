@@ -18,7 +18,7 @@ pub struct ClusterArgs {
     #[arg(long, value_name = "PATH")]
     pub kubeconfig: Option<PathBuf>,
 
-    /// The namespace in which ironlb runs. The Lease of the controllers is there.
+    /// The namespace in which ironlb runs. It also contains the leader election Lease.
     #[arg(long, env = "POD_NAMESPACE", default_value = "ironlb-system")]
     pub namespace: String,
 
@@ -26,7 +26,7 @@ pub struct ClusterArgs {
     #[arg(long, default_value = "ironlb.io/ironlb", value_name = "CLASS")]
     pub load_balancer_class: String,
 
-    /// Which Services without a class and without the annotation ironlb serves.
+    /// Which Services to serve among those that have neither a class nor the opt-in annotation.
     #[arg(long, value_enum, default_value = "all")]
     pub service_selection: Selection,
 
@@ -36,12 +36,12 @@ pub struct ClusterArgs {
     pub other_load_balancer_namespaces: Vec<String>,
 }
 
-/// Which Services without a class and without the annotation ironlb serves.
+/// Which Services to serve among those that have neither a class nor the opt-in annotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Selection {
-    /// None of them (OpenELB's rule).
+    /// None of them, as in OpenELB.
     Annotated,
-    /// All of type LoadBalancer.
+    /// All that are of type LoadBalancer.
     All,
 }
 

@@ -62,18 +62,18 @@ pub enum ConnectError {
         "{setting} is invalid: use an http, https or socks5 URL, and percent-encode special characters in its password"
     )]
     Proxy { setting: &'static str },
-    #[error("cannot start {command}, the exec plugin of the kubeconfig: {error}. {hint}")]
+    #[error("cannot start {command}, the kubeconfig's exec plugin: {error}. {hint}")]
     ExecPlugin { command: String, error: std::io::Error, hint: String },
-    #[error("the credentials for the API server cannot be used")]
+    #[error("cannot use the API server credentials")]
     Unusable(#[source] kube::Error),
 }
 
 /// Why the API server gave no usable answer to a request, a list or a watch.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum WatchError {
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
-    #[error("the API server does not know this kind: its CRD is not installed")]
+    #[error("the API server does not serve this resource: its CRD is not installed")]
     NoSuchKind,
     #[error("refused ({code}): {message}")]
     Refused { code: u16, message: String },
@@ -83,7 +83,7 @@ pub enum WatchError {
     OutOfDate,
     #[error("cannot parse the response: {0}")]
     Unreadable(String),
-    #[error("no connection: {0}")]
+    #[error("connection failed: {0}")]
     Unreachable(String),
     #[error("the watch has ended")]
     Stopped,
@@ -108,7 +108,7 @@ impl From<Status> for WatchError {
     fn from(status: Status) -> Self {
         match status.code {
             // kube treats every JSON object that it cannot decode as a `Status`.
-            0 => Self::Unreadable("neither an object nor a status with a code".to_owned()),
+            0 => Self::Unreadable("expected an object or a Status with a code".to_owned()),
             404 => Self::NoSuchKind,
             410 => Self::Expired,
             code => Self::Refused { code, message: status.message },

@@ -34,50 +34,52 @@ pub static API_METRICS: &[Metric<ApiUse>] = &[
     Metric::gauge(
         "ironlb_objects_age_seconds",
         &[],
-        "0 while the process has the current objects. Otherwise the time since they were current, or since its start.",
+        "Time since the cached objects were last up to date, or since startup if they never were. 0 while they are up \
+         to date.",
         |api, series| series.add(&[], api.stores.out_of_date_since().map_or(0, |at| now().since(at).as_secs().max(1))),
     ),
     Metric::counter(
         "ironlb_api_requests_total",
         &["code"],
-        "Requests to the API server, by HTTP status. `none`: there was no answer. 404 and 409 are normal.",
+        "Number of requests to the API server, by HTTP status code. `none` means that there was no response. 404 and \
+         409 are normal.",
         |api, series| {
             for (code, count) in api.requests.counts() {
                 series.add(&[&code.as_ref().map_or("none", http::StatusCode::as_str)], count);
             }
         },
     ),
-    Metric::counter("ironlb_api_lists_total", &["kind"], "Lists that were read to the end.", |api, series| {
+    Metric::counter("ironlb_api_lists_total", &["kind"], "Number of completed list operations.", |api, series| {
         api.add_per_kind(series, |all| &all.lists);
     }),
-    Metric::counter("ironlb_api_list_failures_total", &["kind"], "Lists that failed.", |api, series| {
+    Metric::counter("ironlb_api_list_failures_total", &["kind"], "Number of failed list operations.", |api, series| {
         api.add_per_kind(series, |all| &all.list_failures);
     }),
-    Metric::counter("ironlb_api_watches_total", &["kind"], "Watches that were opened.", |api, series| {
+    Metric::counter("ironlb_api_watches_total", &["kind"], "Number of watches opened.", |api, series| {
         api.add_per_kind(series, |all| &all.watches);
     }),
     Metric::counter(
         "ironlb_api_watch_failures_total",
         &["kind"],
-        "Watches that could not be opened or were interrupted.",
+        "Number of watches that could not be opened or were interrupted.",
         |api, series| api.add_per_kind(series, |all| &all.watch_failures),
     ),
     Metric::counter(
         "ironlb_api_watch_expiries_total",
         &["kind"],
-        "Watches whose resourceVersion expired (410), so ironlb listed the objects again.",
+        "Number of watches whose resourceVersion expired (410), causing a relist.",
         |api, series| api.add_per_kind(series, |all| &all.expiries),
     ),
     Metric::counter(
         "ironlb_api_watch_events_total",
         &["kind"],
-        "Additions, changes and deletions that a watch reported.",
+        "Number of add, update and delete events received from watches.",
         |api, series| api.add_per_kind(series, |all| &all.events),
     ),
     Metric::counter(
         "ironlb_api_watch_events_unused_total",
         &["kind"],
-        "Watch events without a change that ironlb uses.",
+        "Number of watch events that changed nothing relevant to ironlb.",
         |api, series| api.add_per_kind(series, |all| &all.unchanged),
     ),
 ];

@@ -315,7 +315,7 @@ impl Stores {
 
     /// The password under a key of a Secret in the namespace of ironlb.
     pub fn password(&self, secret: &str, key: &str) -> Result<Arc<str>, String> {
-        let references = self.references.as_ref().ok_or("passwords are not read here")?;
+        let references = self.references.as_ref().ok_or("this process does not read passwords")?;
         references.password(secret, key)
     }
 

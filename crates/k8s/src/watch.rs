@@ -251,12 +251,12 @@ impl<K: Kind> Watch<K> {
             _ => {
                 let earlier_error = self.store.set_trouble(error.to_string());
                 if earlier_error.is_some() {
-                    tracing::debug!(kind, %error, ?delay, "the watch still fails");
+                    tracing::debug!(kind, %error, ?delay, "the watch is still failing");
                 } else {
                     tracing::warn!(
                         kind,
                         %error,
-                        "the watch failed; trying again, and keeping the last state until then"
+                        "the watch failed; keeping the last known state and trying again"
                     );
                 }
             }
@@ -282,7 +282,7 @@ async fn send_observed<K: Kind>(
         return Ok(client.send(request).await?);
     }
     if store.watched_for().is_some_and(|lasted| lasted < MIN_WATCH_TIME) {
-        return Err(WatchError::Unreachable("the watch ended at once".to_owned()).into());
+        return Err(WatchError::Unreachable("the watch was closed immediately".to_owned()).into());
     }
 
     let answer = timeout(REQUEST_TIMEOUT, client.send(request)).await;
@@ -297,7 +297,7 @@ async fn send_observed<K: Kind>(
     }
     let earlier_error = store.begin_watch();
     if earlier_error.is_some() {
-        tracing::info!(kind = K::NAME, "watching again");
+        tracing::info!(kind = K::NAME, "watch reestablished");
     }
     Ok(answer)
 }

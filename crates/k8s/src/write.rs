@@ -99,7 +99,7 @@ impl Writer {
         let read = match tokio::time::timeout(REQUEST_TIMEOUT, objects.get(name)).await {
             Ok(Ok(read)) => read,
             Ok(Err(error)) => return of_error(&error),
-            Err(_) => return Outcome::Unreachable { message: format!("no answer within {REQUEST_TIMEOUT:?}") },
+            Err(_) => return Outcome::Unreachable { message: format!("no response within {REQUEST_TIMEOUT:?}") },
         };
 
         let finalizers = read.metadata.finalizers.unwrap_or_default();
@@ -191,7 +191,7 @@ impl Writer {
         match tokio::time::timeout(REQUEST_TIMEOUT, objects.delete(node.as_str(), &DeleteParams::default())).await {
             Ok(Ok(_)) => Outcome::Gone,
             Ok(Err(error)) => of_error(&error),
-            Err(_) => Outcome::Unknown { message: format!("no answer within {REQUEST_TIMEOUT:?}") },
+            Err(_) => Outcome::Unknown { message: format!("no response within {REQUEST_TIMEOUT:?}") },
         }
     }
 

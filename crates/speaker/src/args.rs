@@ -11,7 +11,7 @@ use ironlb_telemetry::TelemetryArgs;
 /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ExcludeLabelArg {
-    /// A node with the label announces only what no other node can. kubeadm labels every control-plane node.
+    /// A node with the label announces only addresses that no other node can. kubeadm labels every control-plane node.
     #[value(name = "lastResort")]
     LastResort,
     /// A node with the label never announces.
@@ -33,11 +33,11 @@ impl From<ExcludeLabelArg> for ExcludeLabel {
 /// Whether open connections survive a planned move of their address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ConnectionDrainingArg {
-    /// Nodes forward their packets, unless a check finds that the network drops them.
+    /// Nodes forward the packets of open connections, unless a check finds that the network drops them.
     Auto,
-    /// Nodes forward their packets without that check.
+    /// Nodes forward the packets of open connections without checking the network.
     Always,
-    /// Nodes forward nothing, so each move resets them.
+    /// Nodes do not forward packets, so moving an address resets its connections.
     Never,
 }
 
@@ -66,67 +66,66 @@ pub struct Args {
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub pod_name: Option<String>,
 
-    /// UID of the speaker's pod. With name and UID, Kubernetes deletes the speaker's Lease with the pod.
+    /// UID of the speaker's pod. If both name and UID are set, the speaker's Lease is deleted along with the pod.
     #[arg(long, env = "POD_UID", value_name = "UID")]
     pub pod_uid: Option<String>,
 
-    /// The time between two hellos to the other speakers on a LAN, from 50ms to 500ms. All speakers need the same
-    /// value.
+    /// Interval between hellos to the other speakers on a LAN, from 50ms to 500ms. Must be the same on all speakers.
     #[arg(long, default_value = "100ms", value_name = "TIME", value_parser = hello_interval)]
     pub hello_interval: Duration,
 
-    /// The number of missing hellos after which other nodes can take the addresses of a node. All speakers need the
-    /// same value.
+    /// Number of missed hellos after which other nodes can take over a node's addresses. Must be the same on all
+    /// speakers.
     #[arg(long, default_value_t = 3, value_name = "COUNT")]
     #[arg(value_parser = clap::value_parser!(u8).range(widened(Timing::MULTIPLIERS)))]
     pub hello_multiplier: u8,
 
-    /// The maximum number of addresses that this speaker announces per second on each interface, in Layer 2. A switch
-    /// that limits ARP may need a lower number.
+    /// Maximum number of Layer 2 addresses to announce per second on each interface. Lower it if a switch rate-limits
+    /// ARP.
     #[arg(long, default_value_t = 500, value_name = "ADDRESSES")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub announce_rate: u32,
 
-    /// Repeats the announcement of each address at this interval, for routers that forget it. 0s disables this.
+    /// Interval at which to announce each address again, for routers that forget it. Set to 0s to disable.
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = announce_refresh)]
     pub announce_refresh: Duration,
 
-    /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does. All speakers need the same
-    /// value.
+    /// How to treat nodes with the label `node.kubernetes.io/exclude-from-external-load-balancers`. Must be the same on
+    /// all speakers.
     #[arg(long, value_enum, default_value = "lastResort")]
     pub exclude_label: ExcludeLabelArg,
 
-    /// After a boot, the time between the first passed health check of kube-proxy and the first BGP routes. A node
-    /// waits only with addresses that other nodes advertise.
+    /// How long a freshly booted node waits to advertise BGP routes after kube-proxy first passes its health check.
+    /// Applies only to addresses that other nodes advertise.
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = boot_delay)]
     pub boot_delay: Duration,
 
-    /// Loads nftables rules for connection draining, SYN retry, ping, closed ports and gateways. Needs the capability
-    /// NET_ADMIN.
+    /// Whether to load nftables rules for connection draining, SYN retry, ping, closed ports and gateways. Requires the
+    /// NET_ADMIN capability.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub nftables: bool,
 
-    /// Whether open connections survive a planned move of their address. All speakers need the same value.
+    /// Whether open connections survive a planned move of their address. Must be the same on all speakers.
     #[arg(long, value_enum, default_value = "auto")]
     pub connection_draining: ConnectionDrainingArg,
 
-    /// The bits of packet marks and connection marks for the gateways of Eips, in hexadecimal: five or more adjacent
-    /// bits.
+    /// Mask of the packet and connection mark bits to use for Eip gateways, in hexadecimal. Must consist of five or
+    /// more adjacent bits.
     #[arg(long, default_value = "0xff", value_name = "MASK", value_parser = mark_mask)]
     pub gateway_mark_mask: u32,
 
-    /// The first of 31 routing tables for the gateways of Eips.
+    /// The first of 31 routing tables used for Eip gateways.
     #[arg(long, default_value_t = RoutingNumbers::DEFAULT.first_table, value_name = "NUMBER")]
     #[arg(value_parser = clap::value_parser!(u32).range(256..=2_000_000_000))]
     pub gateway_first_table: u32,
 
-    /// The priority of the routing rules for the gateways of Eips.
+    /// The priority of the routing rules used for Eip gateways.
     #[arg(long, default_value_t = RoutingNumbers::DEFAULT.rule_priority, value_name = "NUMBER")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=32_765))]
     pub gateway_rule_priority: u32,
 
-    /// The directory for state that a restarted speaker uses. The chart mounts a directory of the node, so it outlives
-    /// the pod. Use a directory that is emptied at each boot.
+    /// Directory for state that is preserved across speaker restarts. The chart mounts a host directory, so the state
+    /// outlives the pod. Use a directory that is cleared on reboot.
     #[arg(long, default_value = "/run/ironlb/state", value_name = "PATH")]
     pub state_directory: PathBuf,
 

@@ -30,9 +30,9 @@ const FORMAT: u32 = 4;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unusable {
     /// The file has other bytes than ironlb wrote.
-    #[error("it is damaged")]
+    #[error("the file is corrupt")]
     Damaged,
-    #[error("ironlb {0} wrote it")]
+    #[error("the file was written by ironlb {0}")]
     OtherVersion(String),
 }
 
@@ -96,13 +96,13 @@ impl KeptSnapshot {
         let bytes = match directory.read(SNAPSHOT) {
             Ok(bytes) => bytes?,
             Err(error) => {
-                warn!({ fields::ERROR } = %error, "the kept snapshot cannot be read");
+                warn!({ fields::ERROR } = %error, "cannot read the saved snapshot");
                 return None;
             }
         };
 
         let kept = Self::read(&crate::version(commit), &bytes);
-        kept.inspect_err(|unusable| info!({ fields::REASON } = %unusable, "the kept snapshot is not used")).ok()
+        kept.inspect_err(|unusable| info!({ fields::REASON } = %unusable, "ignoring the saved snapshot")).ok()
     }
 
     /// The snapshot with the present settings.

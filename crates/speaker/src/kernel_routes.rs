@@ -163,7 +163,7 @@ impl Aggregates {
                 match forwards_to_router(*address, *router).await {
                     Ok(is_passed_on) => is_looping |= is_passed_on,
                     Err(error) => {
-                        debug!(%aggregate, error = %error, "cannot look for a discard route");
+                        debug!(%aggregate, error = %error, "cannot check for a discard route");
                         is_looping |= self.looping.contains(aggregate);
                     }
                 }

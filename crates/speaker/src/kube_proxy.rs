@@ -51,13 +51,13 @@ impl KubeProxy {
         let (answers, serves) = watch::channel(BTreeSet::new());
         tasks.spawn(async move {
             ask(asked, answers).await;
-            "probes to kube-proxy"
+            "kube-proxy Service probes"
         });
 
         let (checked, works) = watch::channel(None);
         tasks.spawn(async move {
             check(HEALTH, BETWEEN_CHECKS, checked).await;
-            "checks of kube-proxy"
+            "kube-proxy health checks"
         });
         Self { probes, serves, works }
     }
@@ -279,7 +279,7 @@ mod tests {
         assert_eq!(kube_proxy.serves(), [later].into());
 
         drop(kube_proxy);
-        assert_eq!(tasks.join_next().await.unwrap().unwrap(), "probes to kube-proxy");
+        assert_eq!(tasks.join_next().await.unwrap().unwrap(), "kube-proxy Service probes");
     }
 
     #[tokio::test]

@@ -150,7 +150,7 @@ impl Loop {
                 self.lock = Lock::Taking(Box::pin(NodeLock::take(self.context.state.clone(), asks)));
             }
             Output::SkipLock => {
-                warn!("the other speaker of this node did not hand over; announcing without the lock");
+                warn!("the other speaker on this node did not hand over; announcing without the lock");
                 self.adopt(None);
             }
             Output::GiveLock(claims) => {
@@ -179,7 +179,7 @@ impl Loop {
             }
             (LockChange::Taken(None), _) => self.adopt(None),
             (LockChange::Asked(request), Lock::Held(lock)) => {
-                info!("another speaker of this node is taking over");
+                info!("another speaker on this node is taking over");
                 self.lock = Lock::Asked(lock, request);
                 self.input(Input::LockAsked);
             }
@@ -256,18 +256,18 @@ impl Loop {
             }
             Event::Conflict(interface, vip, mac) => warn!(
                 { fields::VIP } = %vip, { fields::MAC } = %mac, { fields::IFACE } = %interface,
-                "a host outside the cluster uses this vip: find the host by its MAC address, or run ironlb doctor to \
-                 see how the Service gets another address"
+                "a host outside the cluster uses this vip; find the host by its MAC address, or run ironlb doctor to \
+                 see how to give the Service another address"
             ),
             Event::Carrier(interface, Carrier::Lost) => warn!(
                 { fields::IFACE } = %interface,
-                "the interface with the InternalIP of this node has no carrier: other nodes take the traffic for pods \
-                 on other nodes"
+                "the interface with the InternalIP of this node has no carrier; other nodes take over the traffic for \
+                 remote pods"
             ),
             Event::Carrier(interface, Carrier::Recovering) => {
                 info!(
                     { fields::IFACE } = %interface,
-                    "the carrier is back: this node is considered healthy after 30 s"
+                    "carrier restored; this node will be considered healthy in 30 s"
                 );
             }
             Event::Carrier(interface, Carrier::Up) => {
@@ -276,9 +276,9 @@ impl Loop {
             Event::KeptSnapshot(is_used) => {
                 self.context.metrics.stale(is_used);
                 if is_used {
-                    warn!("the API server does not answer: using the snapshot kept on this node");
+                    warn!("the API server is not responding; using the snapshot saved on this node");
                 } else {
-                    info!("the API server has answered: the kept snapshot is no longer used");
+                    info!("the API server is responding again; no longer using the saved snapshot");
                 }
             }
         }
@@ -288,7 +288,7 @@ impl Loop {
 fn log_notice(interface: &InterfaceName, notice: &Notice) {
     match notice {
         Notice::Joined { node } => {
-            info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "heard another speaker");
+            info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "discovered another speaker");
         }
         Notice::Left { node } => {
             info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "another speaker has exited")
@@ -314,7 +314,7 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
         Notice::Late { silent } => {
             warn!(
                 { fields::IFACE } = %interface, ?silent,
-                "this speaker sent no hello for too long; the node is short of CPU time, or its link was down"
+                "this speaker failed to send hellos on time; the node's CPU is overloaded, or its link was down"
             );
         }
     }

@@ -43,13 +43,13 @@ struct OfMachine {
 static MACHINE: &[Metric<OfMachine>] = &[
     Metric::histogram(
         "ironlb_speaker_failover_seconds",
-        "Failovers by this node in Layer 2: the time from the loss of an owner to the first announcement.",
+        "Duration of Layer 2 failovers to this node, from the loss of the owner to the first announcement.",
         |own, series| series.add_histogram(&own.failovers),
     ),
     Metric::counter(
         "ironlb_speaker_membership_notices_total",
         &["notice"],
-        "Changes of which nodes are alive, and of which node owns an address.",
+        "Number of changes in node liveness and address ownership.",
         |own, series| {
             let notices = locked(&own.notices).clone();
             notices.into_iter().for_each(|(notice, count)| series.add(&[&notice], count));
@@ -58,7 +58,8 @@ static MACHINE: &[Metric<OfMachine>] = &[
     Metric::gauge(
         "ironlb_speaker_snapshot_stale",
         &[],
-        "1 if the API server has not answered since the start, so that the speaker uses the objects kept on its node.",
+        "1 if the speaker is using the snapshot saved on its node because the API server has not responded since \
+         startup.",
         |own, series| series.add(&[], own.is_stale.load(Ordering::Relaxed)),
     ),
 ];
@@ -86,7 +87,7 @@ static WORKER: &[Metric<OfWorker>] = &[
     Metric::gauge(
         "ironlb_speaker_kube_proxy_up",
         &[],
-        "1 if the health check of kube-proxy on this node passes. Always 0 in a cluster without kube-proxy.",
+        "1 if kube-proxy on this node passes its health check. Always 0 in a cluster without kube-proxy.",
         |own, series| {
             if let Some(is_up) = own.kube_proxy {
                 series.add(&[], is_up);
@@ -96,13 +97,13 @@ static WORKER: &[Metric<OfWorker>] = &[
     Metric::gauge(
         "ironlb_speaker_membership_members",
         &[],
-        "Speakers that this node hears on its LANs, with itself.",
+        "Number of live speakers on this node's LANs, including its own.",
         |own, series| series.add(&[], own.members),
     ),
     Metric::gauge(
         "ironlb_speaker_addresses_answered",
         &[],
-        "Addresses that this node owns in Layer 2.",
+        "Number of addresses that this node owns in Layer 2.",
         |own, series| {
             series.add(&[], own.owned);
         },
@@ -110,8 +111,8 @@ static WORKER: &[Metric<OfWorker>] = &[
     Metric::gauge(
         "ironlb_speaker_addresses_withheld",
         &["reason"],
-        "Addresses that this node does not announce. Most reasons are normal, such as `OtherNodePreferred`. With \
-         `bgp.enabled`, only Layer 2 counts.",
+        "Number of addresses that this node does not announce. Most reasons are normal, such as `OtherNodePreferred`. \
+         With `bgp.enabled`, only Layer 2 is counted.",
         |own, series| own.withheld.iter().for_each(|(reason, count)| series.add(&[reason], *count)),
     ),
 ];
@@ -119,8 +120,8 @@ static WORKER: &[Metric<OfWorker>] = &[
 static RULES: &[Metric<Packets>] = &[Metric::counter(
     "ironlb_speaker_forwarded_packets_total",
     &["direction"],
-    "Connection draining: packets of unknown connections that this node has `sent` to another node, and packets of its \
-     own connections that it has `received` from other nodes.",
+    "Number of packets forwarded for connection draining: `sent` to another node for unknown connections, or \
+     `received` from other nodes for this node's connections.",
     |packets, series| {
         series.add(&[&"sent"], packets.sent);
         series.add(&[&"received"], packets.received);
@@ -145,19 +146,19 @@ static INTERFACES: &[Metric<Interfaces>] = &[
     Metric::counter(
         "ironlb_speaker_layer2_frames_received_total",
         &["interface"],
-        "ARP and NDP frames that passed the filter in the kernel.",
+        "Number of ARP and NDP frames that passed the kernel's socket filter.",
         |all, series| of_interfaces(all, series, |one| one.frames_received),
     ),
     Metric::counter(
         "ironlb_speaker_layer2_answered_total",
         &["interface"],
-        "ARP requests and Neighbor Solicitations that were answered.",
+        "Number of ARP requests and Neighbor Solicitations answered.",
         |all, series| of_interfaces(all, series, |one| one.answered),
     ),
     Metric::counter(
         "ironlb_speaker_layer2_ignored_total",
         &["interface", "reason"],
-        "ARP and NDP frames that were not answered.",
+        "Number of ARP and NDP frames ignored.",
         |all, series| {
             for (name, counts) in all {
                 counts.ignored.iter().for_each(|(reason, count)| series.add(&[name, &reason.category()], *count));
@@ -167,25 +168,26 @@ static INTERFACES: &[Metric<Interfaces>] = &[
     Metric::counter(
         "ironlb_speaker_layer2_announcement_frames_total",
         &["interface"],
-        "Frames of gratuitous ARP and unsolicited Neighbor Advertisements that were sent.",
+        "Number of gratuitous ARP frames and unsolicited Neighbor Advertisements sent.",
         |all, series| of_interfaces(all, series, |one| one.announcement_frames),
     ),
     Metric::counter(
         "ironlb_speaker_layer2_foreign_claims_total",
         &["interface"],
-        "Frames in which another host or node used an address of this node. At most one a second counts for each.",
+        "Number of frames in which another host or node claimed an address that this node owns. Repeated claims are \
+         counted at most once per second.",
         |all, series| of_interfaces(all, series, |one| one.foreign_claims),
     ),
     Metric::counter(
         "ironlb_speaker_layer2_observations_dropped_total",
         &["interface"],
-        "Such frames that were dropped because the speaker was busy.",
+        "Number of internal notifications, such as address claims by other hosts, dropped while the speaker was busy.",
         |all, series| of_interfaces(all, series, |one| one.observations_dropped),
     ),
     Metric::counter(
         "ironlb_speaker_layer2_send_failed_total",
         &["interface"],
-        "Frames that the kernel refused to send.",
+        "Number of frames that the kernel failed to send.",
         |all, series| of_interfaces(all, series, |one| one.send_failed),
     ),
 ];
@@ -206,16 +208,22 @@ static VIPS: &[Metric<Vec<VipMetrics>>] = &[
     Metric::gauge(
         "requests_received",
         &["ip"],
-        "For each address of this node: ARP requests and Neighbor Solicitations within the rate limits.",
+        "For each address of this node, the number of ARP requests and Neighbor Solicitations received within the rate \
+         limits.",
         |all, series| of_vips(all, series, |one| one.requests),
     ),
-    Metric::gauge("responses_sent", &["ip"], "For each address of this node: answers.", |all, series| {
-        of_vips(all, series, |one| one.answered);
-    }),
+    Metric::gauge(
+        "responses_sent",
+        &["ip"],
+        "For each address of this node, the number of replies sent.",
+        |all, series| {
+            of_vips(all, series, |one| one.answered);
+        },
+    ),
     Metric::gauge(
         "gratuitous_sent",
         &["ip"],
-        "For each address of this node: frames of announcements.",
+        "For each address of this node, the number of announcement frames sent.",
         |all, series| of_vips(all, series, |one| one.announcement_frames),
     ),
 ];

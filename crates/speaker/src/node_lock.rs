@@ -50,7 +50,7 @@ impl NodeLock {
     pub(crate) async fn take(directory: Option<StateDirectory>, asks: bool) -> Taken {
         let taken = Self::take_in(&directory?, asks).await;
         taken
-            .inspect_err(|error| warn!({ fields::ERROR } = %error, "cannot hand over between speakers of this node"))
+            .inspect_err(|error| warn!({ fields::ERROR } = %error, "cannot hand over between speakers on this node"))
             .ok()
     }
 
@@ -58,7 +58,7 @@ impl NodeLock {
         let lock = open_lock(directory)?;
         let mut claims = None;
         if asks {
-            info!("another speaker has the lock of this node: asking for the lock");
+            info!("another speaker holds the node lock; requesting a handover");
         }
 
         loop {
@@ -90,7 +90,7 @@ impl NodeLock {
             match self.requests.accept().await {
                 Ok((stream, _)) => return Request(stream),
                 Err(error) => {
-                    warn!({ fields::ERROR } = %error, "cannot accept a hand-over request; trying again");
+                    warn!({ fields::ERROR } = %error, "cannot accept a handover request; trying again");
                     sleep(Duration::from_secs(1)).await;
                 }
             }

@@ -351,12 +351,13 @@ impl RulesStatus {
     fn why_no_rules_for(&self, gateway: IpAddr) -> Option<String> {
         if !self.is_enabled {
             return Some(
-                "the speaker loads no nftables rules; set the chart value speaker.nftables.enabled to true".to_owned(),
+                "the speaker's nftables rules are disabled; set the chart value speaker.nftables.enabled to true"
+                    .to_owned(),
             );
         }
         let error = self.gateway_table_error.as_ref().or(self.refused_gateways.get(&gateway))?;
         Some(format!(
-            "the kernel refuses its rules ({error}); check the address, and the kernel options in docs/connections.md"
+            "the kernel rejected its rules ({error}); check the address and the kernel options in docs/connections.md"
         ))
     }
 
@@ -366,7 +367,7 @@ impl RulesStatus {
             return;
         }
         if let Some(missing) = &missing {
-            warn!(detail = %missing, "some nftables rules are missing; announcing as before");
+            warn!(detail = %missing, "some nftables rules are missing; still announcing");
         }
         self.missing = missing.map(|missing| (missing, clock::wall_time()));
     }

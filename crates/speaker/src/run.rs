@@ -62,7 +62,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let state = StateDirectory::open(&state_directory);
     let restarted = state.as_ref().is_some_and(StateDirectory::was_here_before);
     if restarted {
-        info!("a speaker has run on this node since its boot");
+        info!("a speaker has already run on this node since it booted");
     }
 
     let mut tasks = JoinSet::new();
@@ -71,8 +71,9 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let gate = readiness.gate("speaking");
     let mut metrics = Metrics::new(version, commit, Some(&node_name));
 
-    let (layer2, observations) =
-        Layer2::start(layer2_config(announce_rate, announce_refresh)).await.context("cannot serve Layer 2")?;
+    let (layer2, observations) = Layer2::start(layer2_config(announce_rate, announce_refresh))
+        .await
+        .context("cannot start the Layer 2 responder")?;
     let layer2 = Arc::new(layer2);
     // The speaker answers nothing before membership allows it.
     layer2.set_valid_until(Some(BTreeMap::new()));
@@ -166,7 +167,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     tokio::select! {
         // The worker runs in the caller's thread, so it delays no BGP session.
         (ended, ()) = async { tokio::join!(speaking, worker::run(worker)) } => {
-            ended.context("the loop has panicked")?;
+            ended.context("the speaker's main loop panicked")?;
             routes_removed.await;
             info!("shutdown complete");
         }
@@ -188,7 +189,7 @@ fn spawn_machine_thread(
         if let Err(error) = ironlb_host::thread::request_precedence() {
             warn!(
                 %error,
-                "no real-time priority; on a busy node, answers and BFD packets can be late \
+                "no real-time priority; on a busy node, replies and BFD packets may be delayed \
                  (docs/performance.md#busy-nodes)"
             );
         }
@@ -204,7 +205,7 @@ fn spawn_machine_thread(
 async fn ended_early(tasks: &mut JoinSet<&'static str>, shutdown: &CancellationToken) -> &'static str {
     while let Some(ended) = tasks.join_next().await {
         if !shutdown.is_cancelled() {
-            return ended.unwrap_or("a watch that panicked");
+            return ended.unwrap_or("unknown task (panicked)");
         }
     }
     std::future::pending().await

@@ -52,7 +52,7 @@ impl StateDirectory {
         if let Err(error) = &opened {
             warn!(
                 path = %path.display(), { fields::ERROR } = %error,
-                "cannot use the state directory: this speaker keeps no state for a restart"
+                "cannot use the state directory; state will not be preserved across restarts"
             );
         }
         opened.ok()

@@ -41,7 +41,7 @@ pub(crate) struct SpeakerFacts {
 impl SpeakerFacts {
     fn ready(&self) -> Condition {
         let (status, reason, message) = if self.report.shared.ready {
-            ("True", Reason::Ready, "the speaker runs; other conditions report problems of the node")
+            ("True", Reason::Ready, "the speaker is running; any node problems are reported in other conditions")
         } else {
             ("False", Reason::SpeakerNotReady, "the speaker is starting or exiting")
         };
@@ -198,12 +198,13 @@ fn problem(reason: Reason, message: String, since: &WallTime) -> Condition {
 
 fn stale(Staleness { since, until }: Staleness) -> Condition {
     let Some(until) = until else {
-        let message = "the API server does not answer; the speaker uses the snapshot kept on the node";
+        let message = "the API server is not responding; the speaker is using the snapshot saved on the node";
         return problem(Reason::ApiServerUnreachable, message.to_owned(), &since);
     };
 
     let message = format!(
-        "the API server did not answer after {}; until its next answer, the speaker used the snapshot kept on the node",
+        "the API server was unreachable starting at {}; the speaker used the snapshot saved on the node until the API \
+         server responded again",
         ironlb_k8s::time::api_time(since).0
     );
     Condition {
@@ -215,9 +216,9 @@ fn stale(Staleness { since, until }: Staleness) -> Condition {
 
 fn answered_by_kernel((KernelAnswers { bound_to, on }, since): &(KernelAnswers, WallTime)) -> Condition {
     let message = format!(
-        "kube-proxy has bound addresses of Services to {bound_to}, and the kernel of this node answers ARP for them on \
-         {on}, so clients may reach the wrong node; set ipvs.strictARP: true in the configuration of kube-proxy, and \
-         restart its pods"
+        "kube-proxy has bound Service addresses to {bound_to}, and this node's kernel answers ARP for them on {on}, so \
+         clients may reach the wrong node; set ipvs.strictARP: true in the kube-proxy configuration and restart its \
+         pods"
     );
     problem(Reason::StrictArpDisabled, message, since)
 }
@@ -233,8 +234,8 @@ fn missing_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Conditi
     let interfaces: Vec<&str> = missing.keys().map(InterfaceName::as_str).collect();
     let message = format!(
         "no hellos from other speakers arrive on {}, although other nodes are on this LAN; until hellos arrive, a \
-         failover takes up to 3 s, plus 0.5 s for each node on the LAN; let the switch pass unicast and broadcast to \
-         UDP port 1021",
+         failover takes up to 3 s, plus 0.5 s for each node on the LAN; configure the switch to allow unicast and \
+         broadcast traffic to UDP port 1021",
         interfaces.join(", ")
     );
     Some(problem(Reason::MissingHellos, message, since))
@@ -244,7 +245,7 @@ fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition
     let named: Vec<&str> = nodes.iter().take(3).map(NodeName::as_str).collect();
     let more = if nodes.len() > named.len() { " and others" } else { "" };
     let message = format!(
-        "the hellos of {}{more} have stopped three times or more in five minutes, so addresses keep moving",
+        "hellos from {}{more} were interrupted at least three times in five minutes, so addresses keep moving",
         named.join(", ")
     );
     problem(Reason::UnstableHellos, message, since)
@@ -252,17 +253,17 @@ fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition
 
 fn missing_key((cause, since): &(NoKey, WallTime)) -> Condition {
     let message = format!(
-        "the key for hellos is missing, so this speaker cannot hear other speakers, and a failover in Layer 2 takes \
+        "the hello key is missing, so this speaker cannot authenticate other speakers, and a Layer 2 failover takes \
          several seconds: {cause}"
     );
     problem(Reason::MissingHelloKey, message, since)
 }
 
 fn missing_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTime)) -> Condition {
-    let state = if *carrier == Carrier::Lost { "has no carrier" } else { "has had its carrier for less than 30 s" };
+    let state = if *carrier == Carrier::Lost { "has no carrier" } else { "regained carrier less than 30 s ago" };
     let message = format!(
-        "interface {interface} with the InternalIP of this node {state}, so other nodes take the traffic for pods on \
-         other nodes; check the cable and the switch port"
+        "interface {interface} with the InternalIP of this node {state}, so other nodes take over the traffic for \
+         remote pods; check the cable and the switch port"
     );
     problem(Reason::InterfaceDown, message, since)
 }

@@ -185,7 +185,7 @@ impl Places {
         let Some(state) = self.state.clone() else { return Ok(None) };
         let written = tokio::task::spawn_blocking(move || state.write(name, content)).await;
         if let Err(error) = written.map_err(io::Error::other).flatten() {
-            warn!(name, { fields::ERROR } = %error, "cannot write a file that a restart needs; trying again later");
+            warn!(name, { fields::ERROR } = %error, "cannot write a state file; trying again later");
             return Err(REFUSED_RETRY);
         }
         Ok(None)

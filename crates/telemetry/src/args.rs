@@ -14,17 +14,17 @@ use crate::{
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct TelemetryArgs {
-    /// TCP address of /metrics, /healthz and /readyz: ADDRESS:PORT or :PORT. Empty: no TCP port.
+    /// TCP address on which to serve /metrics, /healthz and /readyz, as ADDRESS:PORT or :PORT. Leave empty to disable.
     // The speaker uses the node's ports. `docs/design/chart.md` lists the ports of other programs that this default
     // avoids.
     #[arg(long, default_value = ":7487", value_name = "ADDRESS")]
     pub metrics_address: OptionalAddress,
 
-    /// Whether /metrics has series for each address: true or false.
+    /// Whether /metrics includes per-address series.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub address_metrics: bool,
 
-    /// Whether /metrics also has OpenELB's metric names: true or false.
+    /// Whether /metrics also includes OpenELB's metric names.
     #[arg(long, default_value_t = false, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub openelb_metrics: bool,
 
@@ -36,7 +36,7 @@ pub struct TelemetryArgs {
     #[arg(long, value_enum, default_value = "text")]
     pub log_format: LogFormat,
 
-    /// Log level: error, warn, info, debug or trace. Or a list, such as `info,ironlb_k8s=debug`.
+    /// Log level: error, warn, info, debug or trace. Also accepts per-module levels, such as `info,ironlb_k8s=debug`.
     #[arg(long, default_value = "info", value_name = "FILTER")]
     pub log_level: String,
 }
@@ -66,7 +66,7 @@ impl TelemetryArgs {
         let watched = liveness.clone();
         tasks.spawn(async move {
             watched.watch().await;
-            "a loop that is stuck"
+            "liveness watchdog (a loop is stuck)"
         });
 
         let socket = AdminServer::bind_unix(&self.admin_socket)?;

@@ -57,7 +57,7 @@ impl Liveness {
             for pinged in self.loops() {
                 let unanswered = pinged.unanswered.fetch_add(1, Ordering::Relaxed);
                 match unanswered {
-                    STUCK_AFTER => error!(name = pinged.name, "a loop is stuck; the liveness probe fails"),
+                    STUCK_AFTER => error!(name = pinged.name, "a loop is stuck; failing the liveness probe"),
                     GIVE_UP_AFTER => return,
                     _ => (),
                 }

@@ -13,10 +13,10 @@ use crate::LogLimit;
 /// The format of the log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum LogFormat {
-    /// Text. Colored on a terminal.
+    /// Plain text, colored when written to a terminal.
     #[default]
     Text,
-    /// JSON: one object on each line.
+    /// One JSON object per line.
     Json,
 }
 

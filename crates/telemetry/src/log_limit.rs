@@ -36,7 +36,7 @@ impl LogLimit {
             tokio::time::sleep(PERIOD).await;
             let counts = std::mem::take(&mut *self.counts());
             for ((_, peer), (line, count)) in counts.into_iter().filter(|(_, (_, count))| *count > LINES) {
-                warn!(peer, line, dropped = count - LINES, "dropped repetitions of a log line in the last minute");
+                warn!(peer, line, dropped = count - LINES, "suppressed repeated log lines in the last minute");
             }
         }
     }

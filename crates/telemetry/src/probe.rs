@@ -17,7 +17,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(14_500);
 /// The state to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Endpoint {
-    /// The process runs, and none of its loops is stuck.
+    /// The process is running, and none of its loops is stuck.
     Live,
     /// The process is ready for work.
     Ready,
@@ -47,7 +47,7 @@ pub enum ProbeError {
     /// The process does not run, or the path is wrong.
     #[error("cannot reach the admin socket {}", path.display())]
     Unreachable { path: PathBuf, source: io::Error },
-    #[error("no answer from the admin socket {} within {ANSWER_TIMEOUT:?}", path.display())]
+    #[error("no response from the admin socket {} within {ANSWER_TIMEOUT:?}", path.display())]
     NoAnswer { path: PathBuf, source: io::Error },
     #[error("not {endpoint}: {answer}")]
     NotOk { endpoint: Endpoint, answer: String },

@@ -31,20 +31,20 @@ pub static PROCESS_METRICS: &[Metric<Process>] = &[
     Metric::gauge("ironlb_build_info", &["version", "commit"], "The version of ironlb. Always 1.", |p, series| {
         series.add(&[&p.version, &p.commit], 1);
     }),
-    Metric::gauge("process_start_time_seconds", &[], "When the process started, in Unix time.", |p, series| {
+    Metric::gauge("process_start_time_seconds", &[], "Start time of the process, in Unix time.", |p, series| {
         series.add_real(&[], p.started);
     }),
-    Metric::gauge("process_resident_memory_bytes", &[], "Resident memory.", |_, series| {
+    Metric::gauge("process_resident_memory_bytes", &[], "Resident memory size in bytes.", |_, series| {
         if let Some(bytes) = std::fs::read_to_string("/proc/self/status").ok().and_then(|text| resident_bytes(&text)) {
             series.add(&[], bytes);
         }
     }),
-    Metric::gauge("process_open_fds", &[], "Open file descriptors.", |_, series| {
+    Metric::gauge("process_open_fds", &[], "Number of open file descriptors.", |_, series| {
         if let Ok(files) = std::fs::read_dir("/proc/self/fd") {
             series.add(&[], files.count());
         }
     }),
-    Metric::counter("process_cpu_seconds_total", &[], "CPU time, user and system.", |_, series| {
+    Metric::counter("process_cpu_seconds_total", &[], "Total user and system CPU time in seconds.", |_, series| {
         if let Some(seconds) = std::fs::read_to_string("/proc/self/stat").ok().and_then(|text| cpu_seconds(&text)) {
             series.add_real(&[], seconds);
         }

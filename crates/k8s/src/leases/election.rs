@@ -51,12 +51,12 @@ impl Default for Timing {
 pub enum TimingError {
     /// The last request of an old leader could still be in flight when the next leader starts.
     #[error(
-        "renew deadline {renew_deadline:?} and request timeout {request_timeout:?} together must be \
-         below the lease duration {lease_duration:?}"
+        "renew deadline {renew_deadline:?} plus request timeout {request_timeout:?} must be less than the lease \
+         duration {lease_duration:?}"
     )]
     Overlap { renew_deadline: Duration, request_timeout: Duration, lease_duration: Duration },
     /// There is no time for a second renewal before the deadline.
-    #[error("retry period {retry_period:?} must be below half the renew deadline {renew_deadline:?}, and not zero")]
+    #[error("retry period {retry_period:?} must be positive and less than half the renew deadline {renew_deadline:?}")]
     Retry { retry_period: Duration, renew_deadline: Duration },
 }
 

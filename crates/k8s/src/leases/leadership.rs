@@ -184,7 +184,7 @@ impl Candidate {
                 self.publish_state();
             }
             if release_deadline.is_some_and(|deadline| deadline <= clock::now()) {
-                warn!("cannot release the Lease; other controllers wait until it expires");
+                warn!("cannot release the Lease; other controllers must wait until it expires");
                 return;
             }
 
@@ -285,7 +285,7 @@ impl Candidate {
     /// Logs only the change.
     fn log_success(&mut self) {
         if self.is_failing {
-            info!(lease = self.candidacy.lease, "reading and writing the leader's Lease again");
+            info!(lease = self.candidacy.lease, "the leader's Lease is accessible again");
         }
         self.is_failing = false;
     }

@@ -101,7 +101,7 @@ async fn renew_while_held(
                 continue;
             }
             Some(Outcome::Refused { code, message }) if !was_refused => {
-                warn!(code, message, "the API server refuses this speaker's Lease; its report will expire");
+                warn!(code, message, "the API server rejected this speaker's Lease renewal; its report will expire");
                 was_refused = true;
             }
             outcome => debug!(error = outcome.as_ref().map(described), "the speaker's Lease was not renewed"),
@@ -155,10 +155,10 @@ impl Observer {
                     return;
                 }
                 Err(error @ WatchError::Refused { code: 403, .. }) if !self.was_refused => {
-                    warn!(%error, "cannot list the Leases of the speakers; no report expires meanwhile");
+                    warn!(%error, "cannot list the speaker Leases; reports will not expire until this is fixed");
                     self.was_refused = true;
                 }
-                Err(error) => debug!(%error, "cannot list the Leases of the speakers"),
+                Err(error) => debug!(%error, "cannot list the speaker Leases"),
             }
         }
     }
@@ -240,13 +240,13 @@ pub async fn expire_reports(
                 Outcome::Written { .. } => {
                     warn!(
                         %node,
-                        "the speaker of this node has stopped renewing its Lease; its report has expired"
+                        "the speaker on this node has stopped renewing its Lease; its report has expired"
                     );
                     observer.silence.forget(&node);
                 }
                 outcome => {
                     let error = described(&outcome);
-                    info!(%node, error, "cannot mark the report of a silent speaker; trying again");
+                    info!(%node, error, "cannot mark an unresponsive speaker's report as expired; trying again");
                 }
             }
         }
@@ -317,9 +317,9 @@ impl SilentSpeakers {
 
         let nodes = silent.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
         if nodes.is_empty() {
-            info!("no speaker is silent anymore");
+            info!("no unresponsive speakers remain");
         } else {
-            info!(nodes, "these speakers are silent; this node does not rely on their routes");
+            info!(nodes, "these speakers are not renewing their Leases; this node does not rely on their routes");
         }
         signal.raise();
     }

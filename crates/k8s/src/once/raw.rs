@@ -62,7 +62,7 @@ pub async fn list(
 pub async fn get(client: &Client, path: &str, name: &str) -> Result<Value, WatchError> {
     let request = Request::new(path).get(name, &GetParams::default()).map_err(kube::Error::BuildRequest)?;
     match answered(client.request::<Box<RawValue>>(request)).await {
-        Err(WatchError::NoSuchKind) => Err(WatchError::Refused { code: 404, message: format!("there is no {name}") }),
+        Err(WatchError::NoSuchKind) => Err(WatchError::Refused { code: 404, message: format!("{name} not found") }),
         answer => answer.map(|text| parse_object(&text)),
     }
 }

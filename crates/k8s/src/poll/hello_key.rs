@@ -37,18 +37,20 @@ pub type Reading = Result<Vec<HelloKey>, NoKey>;
 /// Why the Secret gives no key. Each message says what the administrator can do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoKey {
-    #[error("Secret {SECRET} does not exist; check that a controller of ironlb runs, because it creates the Secret")]
+    #[error(
+        "Secret {SECRET} does not exist; check that the ironlb controller is running, because it creates the Secret"
+    )]
     Missing,
-    #[error("Secret {SECRET} has no valid key; delete the Secret, and the controller creates a new one")]
+    #[error("Secret {SECRET} has no valid key; delete the Secret so that the controller creates a new one")]
     Invalid,
-    #[error("Secret {SECRET} cannot be read ({0}); check that the API server answers and that the chart's Roles exist")]
+    #[error("Secret {SECRET} cannot be read ({0}); check that the API server is reachable and the chart's Roles exist")]
     Unreadable(String),
 }
 
 /// Reads the Secret periodically. The task in `tasks` never ends.
 pub fn follow(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str>) -> watch::Receiver<Reading> {
     let secrets = Api::namespaced(client, namespace);
-    let (sender, receiver) = watch::channel(Err(NoKey::Unreadable("no answer yet".to_owned())));
+    let (sender, receiver) = watch::channel(Err(NoKey::Unreadable("no response yet".to_owned())));
     tasks.spawn(async move {
         let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
         loop {
@@ -56,7 +58,7 @@ pub fn follow(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str>
             let is_read = reading.is_ok();
             if *sender.borrow() != reading {
                 if let Err(error) = &reading {
-                    warn!(%error, "cannot read the key for hellos; using the last one if there is one");
+                    warn!(%error, "cannot read the hello key; using the previous key, if any");
                 }
                 let _before = sender.send_replace(reading);
             }
@@ -88,7 +90,7 @@ pub fn provide(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str
                 }
                 Err(error) => {
                     if last_error.as_ref() != Some(&error) {
-                        warn!(error, "cannot provide the key for hellos; trying again");
+                        warn!(error, "cannot read or create the hello key; trying again");
                     }
                     last_error = Some(error);
                 }
@@ -132,9 +134,9 @@ async fn create(secrets: &Api<Secret>, earlier: &[HelloKey]) -> Result<Vec<Hello
     }));
     match answered(secrets.patch(SECRET, &PatchParams::apply(CONTROLLER_MANAGER), &secret)).await {
         Ok(_) => {}
-        Err(WatchError::NoSuchKind) => return Err("the namespace of ironlb does not exist".to_owned()),
-        Err(error) => return Err(format!("Secret {SECRET} cannot be created: {error}")),
+        Err(WatchError::NoSuchKind) => return Err("ironlb's namespace does not exist".to_owned()),
+        Err(error) => return Err(format!("cannot create Secret {SECRET}: {error}")),
     }
-    info!(secret = SECRET, "created a new key for hellos");
+    info!(secret = SECRET, "created a new hello key");
     Ok(keys)
 }

@@ -208,8 +208,8 @@ impl References {
         let problem = match status.code {
             404 => format!("there is no {kind} {name} in namespace {namespace}"),
             403 if kind == "Secret" => format!(
-                "speakers may not read Secret {name} in namespace {namespace}: add {name} to the chart's value \
-                 speaker.passwordSecrets, or put the password into a Secret that is listed there"
+                "speakers are not allowed to read Secret {name} in namespace {namespace}: add {name} to the chart \
+                 value speaker.passwordSecrets, or put the password into a Secret that is listed there"
             ),
             // A 429 (too many requests) says nothing about the object.
             400..=428 | 430..=499 => {
@@ -268,7 +268,8 @@ impl References {
             if let Some(error) = &after.trouble
                 && after.trouble != before.trouble
             {
-                tracing::warn!(secret = name, key, error, "cannot read a password; still using the last one");
+                let next_step = if after.known.is_some() { "still using the last one" } else { "trying again" };
+                tracing::warn!(secret = name, key, error, "cannot read a password; {next_step}");
             }
             *before = after;
             self.signal.raise();
@@ -316,7 +317,7 @@ fn policy_issue(message: String) -> Issue {
 /// The password under the key, as a router uses it.
 fn parse_password(secret: &Secret, key: &str) -> Result<Arc<str>, String> {
     let bytes = secret.data.as_ref().and_then(|data| data.get(key)).ok_or_else(|| format!("has no key {key}"))?;
-    let text = std::str::from_utf8(&bytes.0).map_err(|_| format!("has a value that is not text under key {key}"))?;
+    let text = std::str::from_utf8(&bytes.0).map_err(|_| format!("has a value that is not UTF-8 under key {key}"))?;
     // Files end with a line break, and a router cannot have one in its password.
     let text = text.trim_end_matches(['\r', '\n']);
     match text.len() {
@@ -342,7 +343,7 @@ mod tests {
         for (text, key, message) in [
             (&b"sesame"[..], "other", "has no key other"),
             (b"\n", "password", "has an empty value under key password"),
-            (b"\xff", "password", "has a value that is not text under key password"),
+            (b"\xff", "password", "has a value that is not UTF-8 under key password"),
             (&[b'a'; 81], "password", "has 81 bytes under key password; TCP MD5 accepts at most 80"),
         ] {
             assert_eq!(parse_password(&secret(text), key), Err(message.to_owned()));

@@ -131,7 +131,7 @@ impl Detection {
             }
             Err(error) => {
                 if state.trouble.is_none() {
-                    tracing::warn!(%error, "cannot search for OpenELB and other load balancers; using the last result");
+                    tracing::warn!(%error, "cannot search for OpenELB and other load balancers; trying again");
                 }
                 state.trouble = Some(error.to_string());
                 RETRY_INTERVAL
@@ -143,14 +143,14 @@ impl Detection {
 fn log_change(before: Option<&Found>, found: &Found) {
     if !found.openelb.is_empty() {
         let remove = found.openelb.join(", ");
-        tracing::warn!(remove, "OpenELB is in this cluster; ironlb only observes until OpenELB is removed");
+        tracing::warn!(remove, "OpenELB is installed in this cluster; ironlb only observes until OpenELB is removed");
     } else if !found.late_openelb.is_empty() {
         tracing::warn!(
             remove = found.late_openelb.join(", "),
             "found OpenELB after ironlb had taken over; ironlb still announces all addresses, so remove one of the two"
         );
     } else if before.is_some_and(|before| !before.openelb.is_empty()) {
-        tracing::info!("OpenELB was removed; ironlb takes over");
+        tracing::info!("OpenELB was removed; ironlb is taking over");
     }
 }
 

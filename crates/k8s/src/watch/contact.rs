@@ -87,7 +87,7 @@ impl Contact {
                     begun + INTERVAL
                 }
                 Err(error) => {
-                    debug!(%error, "the API server does not answer a read");
+                    debug!(%error, "the API server connectivity check failed");
                     locked(&self.reads).failed(now());
                     (now() + backoff.failed()).max(throttle.until())
                 }
@@ -106,7 +106,7 @@ impl Contact {
         drop(reads);
 
         if is_restored {
-            warn!("the revision of etcd went back, as after a restore from a backup; listing all objects again");
+            warn!("the etcd revision decreased, probably because of a restore from backup; listing all objects again");
         }
     }
 
@@ -131,12 +131,15 @@ impl Contact {
             match since {
                 Some(since) if now >= log_at => {
                     let seconds = now.since(since).as_secs();
-                    warn!(seconds, "the objects are out of date; listing them again as soon as the API server answers");
+                    warn!(
+                        seconds,
+                        "the cached objects are out of date; listing them again as soon as the API server responds"
+                    );
                     log_at = now + LOG_INTERVAL;
                     has_warned = true;
                 }
                 None if has_warned => {
-                    info!("the objects are current again");
+                    info!("the cached objects are up to date again");
                     log_at = now;
                     has_warned = false;
                 }

@@ -51,7 +51,7 @@ impl fmt::Display for CrdLine {
                 write!(f, "{name}: updated from version {from} to {CRD_VERSION}")
             }
             CrdOutcome::Updated { from: None } => {
-                write!(f, "{name}: taken over from OpenELB (version {CRD_VERSION}); its objects stay as they are")
+                write!(f, "{name}: taken over from OpenELB (version {CRD_VERSION}); existing objects are preserved")
             }
             CrdOutcome::Unchanged => write!(f, "{name}: unchanged (version {CRD_VERSION})"),
             CrdOutcome::NewerInstalled { installed } => {
@@ -69,10 +69,10 @@ impl fmt::Display for CrdLine {
 pub enum CrdError {
     #[error("{name}: the request failed")]
     Request { name: String, source: Box<kube::Error> },
-    #[error("{name}: no answer from the API server within {ANSWER_TIMEOUT:?}")]
+    #[error("{name}: no response from the API server within {ANSWER_TIMEOUT:?}")]
     Timeout { name: String },
     /// The API server accepted the CRD but does not serve it.
-    #[error("{name}: the API server does not serve it after {ESTABLISHED_TIMEOUT:?}: {message}")]
+    #[error("{name}: the CRD is still not established after {ESTABLISHED_TIMEOUT:?}: {message}")]
     NotEstablished { name: String, message: String },
 }
 
@@ -83,7 +83,7 @@ pub enum CrdError {
 pub async fn apply_crds(client: &Client, mut report: impl FnMut(&CrdLine)) -> Result<Vec<CrdLine>, CrdError> {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     let mut lines = Vec::new();
-    let kubernetes = answered("the version of Kubernetes", client.apiserver_version()).await?;
+    let kubernetes = answered("Kubernetes version", client.apiserver_version()).await?;
     for crd in crds_for(&kubernetes.git_version) {
         let name = crd.metadata.name.clone().unwrap_or_default();
         let outcome = apply(&api, &name, &crd).await?;

@@ -68,6 +68,6 @@ async fn apply(client: &Client, object: &DynamicObject, params: &PatchParams) ->
         )),
         Ok(Err(kube::Error::Api(status))) => Err(format!("{shown}: {}", status.message)),
         Ok(Err(error)) => Err(format!("{shown}: {error}")),
-        Err(_) => Err(format!("{shown}: no answer from the API server within {} s", ANSWER_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("{shown}: no response from the API server within {} s", ANSWER_TIMEOUT.as_secs())),
     }
 }

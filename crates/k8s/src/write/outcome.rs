@@ -73,7 +73,7 @@ pub(crate) async fn outcome_of<K: Resource>(
     match tokio::time::timeout(limit, request).await {
         Ok(Ok(returned)) => of_version(returned.meta(), sent),
         Ok(Err(error)) => of_error(&error),
-        Err(_) => Outcome::Unknown { message: format!("no answer within {limit:?}") },
+        Err(_) => Outcome::Unknown { message: format!("no response within {limit:?}") },
     }
 }
 

@@ -208,7 +208,7 @@ async fn secrets(admin: &Clients, speaker: &Clients) -> Result<()> {
     eventually("the password", || stores.password("ironlb-bgp", "password").is_ok()).await?;
     let message = || stores.password("mine", "password").err().unwrap_or_default();
     eventually("the advice for the other Secret", || {
-        message().contains("add mine to the chart's value speaker.passwordSecrets")
+        message().contains("add mine to the chart value speaker.passwordSecrets")
     })
     .await?;
     for name in ["chart-ironlb-bgp", "chart-mine"] {

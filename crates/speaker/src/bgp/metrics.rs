@@ -76,25 +76,25 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
     Metric::gauge(
         "ironlb_speaker_bgp_session_state",
         &["peer"],
-        "0 Idle, 1 Connect, 2 Active, 3 OpenSent, 4 OpenConfirm, 5 Established.",
+        "State of the session: 0 Idle, 1 Connect, 2 Active, 3 OpenSent, 4 OpenConfirm, 5 Established.",
         |all, series| all.each(series, state_number),
     ),
     Metric::gauge(
         "ironlb_speaker_bgp_session_uptime_seconds",
         &["peer"],
-        "How long the session has been established.",
+        "Time since the session was established.",
         |all, series| all.each(series, |one| one.established_at.map_or(0, |at| clock::now().since(at).as_secs())),
     ),
     Metric::counter(
         "ironlb_speaker_bgp_session_flaps_total",
         &["peer"],
-        "How often the session went down after it had been established.",
+        "Number of times the session went down after being established.",
         |all, series| all.each(series, |one| one.flaps),
     ),
     Metric::counter(
         "ironlb_speaker_bgp_messages_total",
         &["peer", "direction", "type"],
-        "BGP messages that were `sent` or `received`.",
+        "Number of BGP messages `sent` or `received`.",
         |all, series| {
             for (peer, SessionStatus { counters, .. }) in &all.status.sessions {
                 for (direction, counts) in [("sent", &counters.sent), ("received", &counters.received)] {
@@ -108,7 +108,7 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
     Metric::gauge(
         "ironlb_speaker_bgp_prefixes_advertised",
         &["peer", "family"],
-        "Prefixes that the router has from this node.",
+        "Number of prefixes advertised to the router.",
         |all, series| {
             for (peer, session) in &all.status.sessions {
                 session.advertised.iter().for_each(|(family, n)| series.add(&[peer, family], *n));
@@ -118,20 +118,25 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
     Metric::gauge(
         "ironlb_speaker_bgp_prefixes_received",
         &["peer", "family"],
-        "Prefixes that the router advertises, counted up to 10,000. ironlb does not use them.",
+        "Number of prefixes received from the router, counted up to 10,000. ironlb does not use them.",
         |all, series| {
             for (peer, session) in &all.status.sessions {
                 session.received.iter().for_each(|(family, n)| series.add(&[peer, family], *n));
             }
         },
     ),
-    Metric::gauge("ironlb_speaker_bgp_routes_pending", &["peer"], "Routes that are not sent yet.", |all, series| {
-        all.each(series, |one| one.pending);
-    }),
+    Metric::gauge(
+        "ironlb_speaker_bgp_routes_pending",
+        &["peer"],
+        "Number of routes waiting to be sent.",
+        |all, series| {
+            all.each(series, |one| one.pending);
+        },
+    ),
     Metric::gauge(
         "ironlb_speaker_bgp_routes_withheld",
         &["peer", "reason"],
-        "Routes that the session cannot carry.",
+        "Number of routes that cannot be advertised on the session.",
         |all, series| {
             for (peer, session) in &all.status.sessions {
                 session.withheld.iter().for_each(|(reason, n)| series.add(&[peer, &reason.category()], *n));
@@ -151,7 +156,7 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
     Metric::gauge(
         "ironlb_speaker_bfd_up",
         &["peer"],
-        "1 if BFD is up, 0 if it is enabled and not up.",
+        "1 if BFD is up, 0 if it is enabled but not up.",
         |all, series| {
             for (peer, bfd) in all.wanted().filter_map(|(peer, session)| Some((peer, session?.bfd.as_ref()?))) {
                 series.add(&[peer], bfd.state == ironlb_bfd_proto::State::Up);
@@ -161,7 +166,7 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
     Metric::counter(
         "ironlb_speaker_bfd_downs_total",
         &["peer"],
-        "How often BFD went down after it had been up.",
+        "Number of times the BFD session went down after being up.",
         |all, series| {
             for (peer, session) in &all.status.sessions {
                 if let Some(bfd) = &session.bfd {
@@ -176,19 +181,24 @@ pub(crate) static OPENELB_BGP_METRICS: &[Metric<Sessions>] = &[
     Metric::gauge(
         "session_up",
         &["peerIP", "nodeName"],
-        "The number of the state of a BGP session. 5 is Established.",
+        "State of the BGP session as a number. 5 means Established.",
         |all, series| all.each_address(series, state_number),
     ),
-    Metric::gauge("updates_total", &["peerIP", "nodeName"], "UPDATE messages that were sent.", |all, series| {
+    Metric::gauge("updates_total", &["peerIP", "nodeName"], "Number of UPDATE messages sent.", |all, series| {
         all.each_address(series, |one| count(&one.counters.sent, MessageKind::Update));
     }),
     Metric::gauge(
         "announced_prefixes_total",
         &["peerIP", "nodeName"],
-        "Prefixes that the router has from this node.",
+        "Number of prefixes advertised to the router.",
         |all, series| all.each_address(series, |one| one.advertised.values().sum()),
     ),
-    Metric::gauge("pending_prefixes_total", &["peerIP", "nodeName"], "Routes that are not sent yet.", |all, series| {
-        all.each_address(series, |one| one.pending);
-    }),
+    Metric::gauge(
+        "pending_prefixes_total",
+        &["peerIP", "nodeName"],
+        "Number of routes waiting to be sent.",
+        |all, series| {
+            all.each_address(series, |one| one.pending);
+        },
+    ),
 ];

@@ -74,7 +74,7 @@ impl BgpSessions {
         let node = snapshot.nodes.get(own).map(Arc::as_ref);
         let Wanted { setup, unmet } = wanted(plan, node, passwords, &self.seen);
         for (name, error) in unmet.iter().filter(|(name, error)| self.unmet.get(*name) != Some(error)) {
-            warn!(peer = name, error = error.to_string(), "no session with this BgpPeer");
+            warn!(peer = name, error = error.to_string(), "cannot configure a session for this BgpPeer");
         }
         self.unmet = unmet;
 

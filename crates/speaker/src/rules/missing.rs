@@ -8,40 +8,42 @@ use ironlb_model::BlockedPath;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum MissingRules {
     #[error(
-        "the kernel refuses these nftables tables: {0}; the speaker needs NET_ADMIN, Linux 5.13 and the kernel options \
-         in docs/connections.md"
+        "the kernel rejected these nftables tables: {0}; the speaker needs NET_ADMIN, Linux 5.13 and the kernel \
+         options in docs/connections.md"
     )]
     KernelRefused(String),
     #[error(
-        "kube-proxy does not report the mode iptables, nftables or ipvs on 127.0.0.1:10249, so this node has no \
-         connection draining and no SYN retry; if the node runs kube-proxy, let its metricsBindAddress include \
-         127.0.0.1:10249"
+        "kube-proxy does not report iptables, nftables or ipvs mode on 127.0.0.1:10249, so connection draining and SYN \
+         retry are unavailable on this node; if the node runs kube-proxy, make sure that its metricsBindAddress \
+         includes 127.0.0.1:10249"
     )]
     UnsupportedProxy,
-    #[error("this node has no connection draining, because net.netfilter.nf_conntrack_tcp_loose is 0; set it to 1")]
+    #[error(
+        "connection draining is unavailable on this node because net.netfilter.nf_conntrack_tcp_loose is 0; set it to 1"
+    )]
     StrictConntrack,
     #[error(
-        "this node has no connection draining, because its firewall drops forwarded packets; accept the conntrack \
-         state untracked in its output chain"
+        "connection draining is unavailable on this node because its firewall drops forwarded packets; accept the \
+         conntrack state untracked in its output chain"
     )]
     BlockedByFirewall,
     #[error(
-        "packets that node {} forwards for Eip {} did not reach this node, so a cordon moves no Layer 2 address of \
-         this Eip, and other moves reset connections; let the hypervisor, switch or firewall pass any source address \
-         between the nodes (the check uses 192.0.0.8 and 100::1), then cordon or uncordon a node to check again; if a \
-         firewall drops only the check, set the chart value speaker.connectionDraining to always; to do without \
-         connection draining, set it to never; status.forwarding.blockedPaths lists all such paths",
+        "packets that node {} forwards for Eip {} did not reach this node, so cordoning does not move this Eip's Layer \
+         2 addresses, and other moves reset connections; configure the hypervisor, switch or firewall to allow any \
+         source address between the nodes (the check uses 192.0.0.8 and 100::1), then cordon or uncordon a node to \
+         check again; if a firewall drops only the check, set the chart value speaker.connectionDraining to always; to \
+         disable connection draining, set it to never; status.forwarding.blockedPaths lists all such paths",
         .0.node, .0.eip
     )]
     BlockedByNetwork(BlockedPath),
     #[error(
-        "{0} can handle Services before kube-proxy, so connection draining may not work, and a cordon moves no Layer 2 \
-         address; the annotation ironlb.io/drain=true on the Node moves them anyway"
+        "{0} can handle Services before kube-proxy, so connection draining may not work, and cordoning does not move \
+         Layer 2 addresses; to move them anyway, annotate the Node with ironlb.io/drain=true"
     )]
     OtherProxy(&'static str),
     #[error(
-        "{0} has no connection draining, because more than 16 nodes of this subnet serve it; select fewer with \
-         spec.nodeSelector of its Eip"
+        "connection draining is unavailable for {0} because more than 16 nodes in this subnet serve it; select fewer \
+         nodes with the Eip's spec.nodeSelector"
     )]
     TooManyNodes(IpAddr),
 }

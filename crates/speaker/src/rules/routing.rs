@@ -61,7 +61,7 @@ impl Routing {
             self.apply().await;
         }
         if let Err(error) = self.check_gateways().await {
-            debug!({ fields::ERROR } = %error, "cannot check whether the gateways answer");
+            debug!({ fields::ERROR } = %error, "cannot check whether the gateways are reachable");
         }
     }
 
@@ -127,7 +127,7 @@ impl Routing {
                     if !refused_before.contains_key(&gateway) {
                         warn!(
                             %gateway, { fields::ERROR } = %error,
-                            "the kernel refuses the route for a gateway; trying again"
+                            "the kernel rejected the route for a gateway; trying again"
                         );
                     }
                     self.refused.insert(gateway, error.to_string());
