@@ -75,13 +75,21 @@ impl Routes {
     }
 
     async fn look_up(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
+        self.look_up_gateways().await;
+        self.look_up_interfaces(targets).await;
+        self.asked_at = Some(now);
+    }
+
+    async fn look_up_gateways(&mut self) {
         self.gateways.clear();
         self.default_next_hops.clear();
         for family in [IpFamily::V4, IpFamily::V6] {
             self.gateways.extend(default_gateway(family).await.ok().flatten());
             self.default_next_hops.extend(default_next_hops(family).await.unwrap_or_default());
         }
+    }
 
+    async fn look_up_interfaces(&mut self, targets: BTreeSet<IpAddr>) {
         let mut interfaces = BTreeMap::new();
         for target in &targets {
             match route_interface(*target).await {
@@ -101,7 +109,6 @@ impl Routes {
 
         self.interfaces = interfaces;
         self.targets = targets;
-        self.asked_at = Some(now);
     }
 }
 
@@ -150,25 +157,15 @@ impl Aggregates {
         Some(self.asked_at.map_or(Timestamp::ZERO, |at| at + AGGREGATES_VALID))
     }
 
-    /// Asks again for expired answers. If the kernel does not answer, the old answer stays.
+    /// Asks again for expired answers.
     pub(crate) async fn refresh(&mut self, now: Timestamp) {
         if self.asked_at.is_some_and(|at| now.since(at) < AGGREGATES_VALID) {
             return;
         }
 
         let mut looping = BTreeSet::new();
-        for (aggregate, (unused, router)) in &self.advertised {
-            let mut is_looping = false;
-            for address in unused {
-                match forwards_to_router(*address, *router).await {
-                    Ok(is_passed_on) => is_looping |= is_passed_on,
-                    Err(error) => {
-                        debug!(%aggregate, error = %error, "cannot check for a discard route");
-                        is_looping |= self.looping.contains(aggregate);
-                    }
-                }
-            }
-            if is_looping {
+        for (aggregate, lookup) in &self.advertised {
+            if self.is_looping(aggregate, lookup).await {
                 looping.insert(*aggregate);
             }
         }
@@ -181,5 +178,20 @@ impl Aggregates {
         }
         self.looping = looping;
         self.asked_at = Some(now);
+    }
+
+    /// True if a packet to an unused address goes to a router. If the kernel does not answer, the old answer stays.
+    async fn is_looping(&self, aggregate: &Prefix, (unused, router): &Lookup) -> bool {
+        let mut is_looping = false;
+        for address in unused {
+            match forwards_to_router(*address, *router).await {
+                Ok(is_forwarded) => is_looping |= is_forwarded,
+                Err(error) => {
+                    debug!(%aggregate, error = %error, "cannot check for a discard route");
+                    is_looping |= self.looping.contains(aggregate);
+                }
+            }
+        }
+        is_looping
     }
 }

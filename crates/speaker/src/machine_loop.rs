@@ -83,15 +83,7 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
 
     let mut is_terminated = false;
     loop {
-        // On a busy node, frames wait. They may show that a silent node is alive, or that a vip has an owner.
-        while let Some(heard) = this.lans.heard_already() {
-            this.hear(heard);
-        }
-        let now = clock::now();
-        if this.context.machine.poll_timeout().is_some_and(|at| at <= now) {
-            this.context.machine.handle_timeout(now);
-        }
-
+        this.handle_due_timeout();
         while let Some(output) = this.context.machine.poll_output() {
             if output == Output::Exit {
                 return this.remove_claims_file();
@@ -124,6 +116,19 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
 impl Loop {
     fn input(&mut self, input: Input<'_>) {
         self.context.machine.handle_input(clock::now(), input);
+    }
+
+    fn handle_due_timeout(&mut self) {
+        // On a busy node, frames wait. They come first, because they may show that a silent node is alive, or that a
+        // vip has an owner.
+        while let Some(heard) = self.lans.heard_already() {
+            self.hear(heard);
+        }
+
+        let now = clock::now();
+        if self.context.machine.poll_timeout().is_some_and(|at| at <= now) {
+            self.context.machine.handle_timeout(now);
+        }
     }
 
     /// A file of the last speaker. Empty if it is missing.
@@ -238,22 +243,22 @@ impl Loop {
         self.taken_over.retain(|vip, _| self.answered.contains(vip));
     }
 
+    fn report_notice(&mut self, interface: &InterfaceName, notice: Notice) {
+        self.context.metrics.noticed(&notice);
+        log_notice(interface, &notice);
+
+        match notice {
+            Notice::Gone { node, .. } => _ = self.context.lost.send(node),
+            // Not a failover. A withdrawn vip is unused for a while on purpose, see `CHANGE_ARRIVES` in `membership`.
+            Notice::Gained { cause: ClaimCause::New | ClaimCause::Withdrawn(_), .. } => {}
+            Notice::Gained { vip, free_since, .. } => _ = self.taken_over.insert(vip, free_since),
+            _ => {}
+        }
+    }
+
     fn report_event(&mut self, event: Event) {
         match event {
-            Event::Lan(interface, notice) => {
-                self.context.metrics.noticed(&notice);
-                log_notice(&interface, &notice);
-                if let Notice::Gone { node, .. } = &notice {
-                    _ = self.context.lost.send(node.clone());
-                }
-
-                // A withdrawn vip is unused for a while on purpose, see `CHANGE_ARRIVES` in crate `membership`.
-                if let Notice::Gained { vip, cause, free_since, .. } = notice
-                    && !matches!(cause, ClaimCause::New | ClaimCause::Withdrawn(_))
-                {
-                    self.taken_over.insert(vip, free_since);
-                }
-            }
+            Event::Lan(interface, notice) => self.report_notice(&interface, notice),
             Event::Conflict(interface, vip, mac) => warn!(
                 { fields::VIP } = %vip, { fields::MAC } = %mac, { fields::IFACE } = %interface,
                 "a host outside the cluster uses this vip; find the host by its MAC address, or run ironlb doctor to \

@@ -7,7 +7,7 @@ use ironlb_announce::Boot;
 use ironlb_host::{clock, incarnation};
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{API_METRICS, ApiUse, Clients, Holder, Scope, SpeakerLease, Stores, Writer};
-use ironlb_layer2::{Config, Layer2, Rate};
+use ironlb_layer2::{Config, Layer2, Observation, Rate};
 use ironlb_machine::Speaker;
 use ironlb_membership::Timing;
 use ironlb_model::{NodeName, RoutingNumbers};
@@ -71,20 +71,13 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let gate = readiness.gate("speaking");
     let mut metrics = Metrics::new(version, commit, Some(&node_name));
 
-    let (layer2, observations) = Layer2::start(layer2_config(announce_rate, announce_refresh))
-        .await
-        .context("cannot start the Layer 2 responder")?;
-    let layer2 = Arc::new(layer2);
-    // The speaker answers nothing before membership allows it.
-    layer2.set_valid_until(Some(BTreeMap::new()));
-
+    let (layer2, observations) = start_layer2(layer2_config(announce_rate, announce_refresh)).await?;
     let node = NodeName::from(node_name);
     let seed = seed(&incarnation);
     let bgp = BgpSessions::start(seed, restarted);
     let numbers = RoutingNumbers { mark_mask, first_table, rule_priority };
     let settings = RuleSettings { is_enabled: nftables, numbers, draining: connection_draining.into() };
     let rules = NodeRules::start(settings, seed, state.clone(), layer2.interfaces(), &mut tasks)?;
-    let routes_removed = rules.removed();
     let speaker_metrics = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
 
     let clients = Clients::connect(&cluster.source()).await?;
@@ -162,7 +155,25 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         gate,
         pings: liveness.register("speaker"),
     };
-    let speaking = spawn_machine_thread(context, shutdown.clone())?;
+    run_loops(context, worker, &mut tasks, &shutdown).await
+}
+
+async fn start_layer2(config: Config) -> anyhow::Result<(Arc<Layer2>, mpsc::Receiver<Observation>)> {
+    let (layer2, observations) = Layer2::start(config).await.context("cannot start the Layer 2 responder")?;
+    // The speaker answers nothing before membership allows it.
+    layer2.set_valid_until(Some(BTreeMap::new()));
+    Ok((Arc::new(layer2), observations))
+}
+
+/// Runs the machine and the worker until the shutdown is complete. Fails if one of `tasks` ends before `shutdown`.
+async fn run_loops(
+    machine: machine_loop::Context,
+    worker: worker::Context,
+    tasks: &mut JoinSet<&'static str>,
+    shutdown: &CancellationToken,
+) -> anyhow::Result<()> {
+    let routes_removed = worker.rules.removed();
+    let speaking = spawn_machine_thread(machine, shutdown.clone())?;
 
     tokio::select! {
         // The worker runs in the caller's thread, so it delays no BGP session.
@@ -172,7 +183,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
             info!("shutdown complete");
         }
         // Watches and servers end with the process. If one ends earlier, it has a fault that needs a restart.
-        ended = ended_early(&mut tasks, &shutdown) => anyhow::bail!("task exited unexpectedly: {ended}"),
+        ended = ended_early(tasks, shutdown) => anyhow::bail!("task exited unexpectedly: {ended}"),
     }
     Ok(())
 }

@@ -39,7 +39,7 @@ pub(crate) struct SpeakerFacts {
 }
 
 impl SpeakerFacts {
-    fn ready(&self) -> Condition {
+    fn ready_condition(&self) -> Condition {
         let (status, reason, message) = if self.report.shared.ready {
             ("True", Reason::Ready, "the speaker is running; any node problems are reported in other conditions")
         } else {
@@ -72,36 +72,42 @@ impl SpeakerFacts {
         conditions.into_iter().flatten().collect()
     }
 
+    /// The status of the Speaker: that of the SpeakerSummary, plus the details that other speakers do not need.
     pub(crate) fn status(&self, version: &str, now: WallTime) -> SpeakerStatus {
-        let Report { shared: report, macs, members, drain, .. } = &self.report;
-        let mut summary = summary(report, macs, &self.unusable_gateways);
-        for (shown, interface) in summary.interfaces.iter_mut().flatten().zip(&report.interfaces) {
-            shown.hellos = report.lans.get(&interface.name).map(hellos);
-        }
+        let report = &self.report.shared;
+        let macs = &self.report.macs;
+        let mut conditions = vec![self.ready_condition()];
+        conditions.extend(self.conditions());
 
         SpeakerStatus {
             version: Some(version.to_owned()),
             incarnation: Some(self.incarnation.clone()),
             ipvs: Some(report.ipvs),
             gateways: Some(report.gateways.iter().map(IpAddr::to_string).collect()),
-            members_count: Some(count(members.len())),
-            layer2: Some(SpeakerLayer2 {
-                owned_count: Some(i64::try_from(report.owned_count).unwrap_or(i64::MAX)),
-                owned: Some(report.owned.iter().map(|(vip, interface)| self.owned_vip(vip, interface)).collect()),
-                ..summary.layer2.unwrap_or_default()
-            }),
+            members_count: Some(count(self.report.members.len())),
+            interfaces: Some(interfaces(report, macs, hellos)),
+            layer2: Some(self.layer2_status()),
             forwarding: Some(SpeakerForwarding {
                 receiving: Some(self.receives_forwarded),
-                ..summary.forwarding.unwrap_or_default()
+                ..forwarding_summary(report)
             }),
             bgp: Some(self.bgp.speaker(&report.bgp, ironlb_host::clock::boot_time())),
-            withheld_count: Some(i64::try_from(report.withheld_count).unwrap_or(i64::MAX)),
+            withheld_count: Some(count(report.withheld_count)),
             withheld: Some(report.withheld.iter().map(withheld).collect()),
             conflicts: Some(report.conflicts.iter().map(conflict).collect()),
-            drain: drain.map(|drain| drain.to_string()),
+            drain: self.report.drain.map(|drain| drain.to_string()),
             observed_time: Some(ironlb_k8s::time::api_time(now)),
-            conditions: Some([self.ready()].into_iter().chain(self.conditions()).collect()),
-            ..summary
+            conditions: Some(conditions),
+            ..summary(report, macs, &self.unusable_gateways)
+        }
+    }
+
+    fn layer2_status(&self) -> SpeakerLayer2 {
+        let report = &self.report.shared;
+        SpeakerLayer2 {
+            owned_count: Some(count(report.owned_count)),
+            owned: Some(report.owned.iter().map(|(vip, interface)| self.owned_vip(vip, interface)).collect()),
+            draining: Some(draining_vips(report)),
         }
     }
 
@@ -124,34 +130,45 @@ pub(crate) fn summary(
     macs: &BTreeMap<InterfaceName, MacAddr>,
     unusable: &UnusableGateways,
 ) -> SpeakerStatus {
-    let owned = report.owned.keys().map(|vip| OwnedVip { vip: vip.to_string(), ..OwnedVip::default() });
-    let draining = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
-    let peers: BTreeSet<&String> = report.bgp.routers.keys().chain(report.bgp.established.keys()).collect();
-
     SpeakerStatus {
         ready: Some(report.ready),
-        interfaces: Some(interfaces(report, macs)),
+        interfaces: Some(interfaces(report, macs, |_| SpeakerHellos::default())),
         other_addresses: Some(report.other_addresses.iter().map(IpAddr::to_string).collect()),
         kube_proxy_answers: report.kube_proxy,
         unusable_gateways: unusable.as_ref().map(|(messages, _)| messages.iter().map(gateway_entry).collect()),
         key_id: report.key_id.clone(),
-        layer2: Some(SpeakerLayer2 {
-            owned_count: None,
-            owned: Some(owned.collect()),
-            draining: Some(draining.take(MAX_OWNED).map(ToString::to_string).collect()),
-        }),
-        forwarding: Some(SpeakerForwarding {
-            families: Some(report.forwards.iter().map(ToString::to_string).collect()),
-            receiving: None,
-            blocked_paths: Some(report.blocked_paths.iter().map(blocked_path).collect()),
-        }),
-        bgp: Some(SpeakerBgp {
-            booting: report.bgp.booting.then_some(true),
-            sessions: Some(peers.into_iter().map(|peer| session_summary(report, peer)).collect()),
-            ..SpeakerBgp::default()
-        }),
+        layer2: Some(layer2_summary(report)),
+        forwarding: Some(forwarding_summary(report)),
+        bgp: Some(bgp_summary(report)),
         withheld: Some(report.withheld.iter().filter(|one| one.is_failed_probe()).map(withheld).collect()),
         ..SpeakerStatus::default()
+    }
+}
+
+fn layer2_summary(report: &SpeakerReport) -> SpeakerLayer2 {
+    let owned = report.owned.keys().map(|vip| OwnedVip { vip: vip.to_string(), ..OwnedVip::default() });
+    SpeakerLayer2 { owned_count: None, owned: Some(owned.collect()), draining: Some(draining_vips(report)) }
+}
+
+fn draining_vips(report: &SpeakerReport) -> Vec<String> {
+    let given_away = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
+    given_away.take(MAX_OWNED).map(ToString::to_string).collect()
+}
+
+fn forwarding_summary(report: &SpeakerReport) -> SpeakerForwarding {
+    SpeakerForwarding {
+        families: Some(report.forwards.iter().map(ToString::to_string).collect()),
+        receiving: None,
+        blocked_paths: Some(report.blocked_paths.iter().map(blocked_path).collect()),
+    }
+}
+
+fn bgp_summary(report: &SpeakerReport) -> SpeakerBgp {
+    let peers: BTreeSet<&String> = report.bgp.routers.keys().chain(report.bgp.established.keys()).collect();
+    SpeakerBgp {
+        booting: report.bgp.booting.then_some(true),
+        sessions: Some(peers.into_iter().map(|peer| session_summary(report, peer)).collect()),
+        ..SpeakerBgp::default()
     }
 }
 
@@ -268,7 +285,11 @@ fn missing_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTi
     problem(Reason::InterfaceDown, message, since)
 }
 
-fn interfaces(report: &SpeakerReport, macs: &BTreeMap<InterfaceName, MacAddr>) -> Vec<SpeakerInterface> {
+fn interfaces(
+    report: &SpeakerReport,
+    macs: &BTreeMap<InterfaceName, MacAddr>,
+    show_hellos: fn(&LanReport) -> SpeakerHellos,
+) -> Vec<SpeakerInterface> {
     let interfaces = report.interfaces.iter().map(|interface| {
         let alternative_names: Vec<String> = interface.alternative_names.iter().map(ToString::to_string).collect();
         SpeakerInterface {
@@ -277,7 +298,7 @@ fn interfaces(report: &SpeakerReport, macs: &BTreeMap<InterfaceName, MacAddr>) -
             mac: macs.get(&interface.name).map(MacAddr::to_string),
             up: Some(interface.up),
             prefixes: Some(interface.prefixes.iter().map(ToString::to_string).collect()),
-            hellos: report.lans.contains_key(&interface.name).then(SpeakerHellos::default),
+            hellos: report.lans.get(&interface.name).map(show_hellos),
         }
     });
     interfaces.collect()
@@ -295,8 +316,8 @@ fn conflict(ReportedConflict { vip, mac, last_heard: seen }: &ReportedConflict) 
     VipConflict { vip: vip.to_string(), mac: Some(mac.to_string()), last_seen: Some(ironlb_k8s::time::api_time(*seen)) }
 }
 
-fn count(number: usize) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
+fn count(number: impl TryInto<i64>) -> i64 {
+    number.try_into().unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

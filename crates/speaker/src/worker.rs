@@ -12,7 +12,7 @@ use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{SpeakerLease, Stores};
 use ironlb_layer2::Layer2;
 use ironlb_machine::{Decision, Input, LocalFacts, pause_after};
-use ironlb_model::{NodeName, Settings, Timestamp, WallTime};
+use ironlb_model::{NodeName, Settings, Snapshot, Timestamp, WallTime};
 use ironlb_telemetry::{Pings, fields};
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
@@ -96,6 +96,7 @@ pub(crate) async fn run(context: Context) {
     let mut paused_until = Timestamp::ZERO;
     loop {
         this.context.lease.hold(this.decision.is_some());
+        // A change is observed at once, but never before the pause after the last observation has ended.
         let observe_at = if has_changed { Some(Timestamp::ZERO) } else { this.aggregates.due() };
         let context = &mut this.context;
         tokio::select! {
@@ -138,24 +139,18 @@ impl Worker {
     /// Gives the machine the snapshot and the facts about this node. Returns the earliest time for the next call.
     async fn observe(&mut self) -> Timestamp {
         let now = clock::now();
-        let context = &mut self.context;
 
         // Before the snapshot, so that old objects never count as current.
-        let stale_since = context.stores.out_of_date_since();
-        let listed = context.stores.snapshot(&context.settings);
+        let stale_since = self.context.stores.out_of_date_since();
+        let listed = self.context.stores.snapshot(&self.context.settings);
         let is_listed = listed.is_some();
         if is_listed {
-            context.kept = None;
+            self.context.kept = None;
         }
-        let kept = context.kept.as_ref().map(|kept| kept.snapshot(&context.settings));
+        let kept = self.context.kept.as_ref().map(|kept| kept.snapshot(&self.context.settings));
         let snapshot = listed.or(kept).map(Arc::new);
 
-        self.routes.refresh(snapshot.as_deref(), now).await;
-        self.aggregates.refresh(now).await;
-        let mut gateways = self.routes.gateways().clone();
-        gateways.extend(snapshot.iter().flat_map(|snapshot| snapshot.layer2_gateways()));
-        context.layer2.set_gateways(&gateways);
-
+        self.refresh_routes(snapshot.as_deref(), now).await;
         let facts = self.local_facts(stale_since);
         let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();
 
@@ -166,6 +161,18 @@ impl Worker {
         }
         let _ = self.context.to_machine.send(Input::Facts(facts)).await;
         now + pause
+    }
+
+    /// Looks up the kernel's routes again where needed, and passes the gateways to Layer 2.
+    async fn refresh_routes(&mut self, snapshot: Option<&Snapshot>, now: Timestamp) {
+        self.routes.refresh(snapshot, now).await;
+        self.aggregates.refresh(now).await;
+
+        let mut gateways = self.routes.gateways().clone();
+        if let Some(snapshot) = snapshot {
+            gateways.extend(snapshot.layer2_gateways());
+        }
+        self.context.layer2.set_gateways(&gateways);
     }
 
     fn local_facts(&mut self, stale_since: Option<Timestamp>) -> LocalFacts {
@@ -203,6 +210,7 @@ impl Worker {
         }
 
         if *runs_bgp {
+            // Until the API server answers, the passwords come from the snapshot of the last speaker.
             let passwords = |name: &str, key: &str| match (stores.password(name, key), kept.as_ref()) {
                 (Err(error), Some(kept)) => kept.password(name, key).ok_or(error),
                 (result, _) => result,
@@ -300,17 +308,34 @@ impl Worker {
 
     /// Writes what differs from the last writes.
     fn write(&mut self) {
-        let Context { incarnation, stores, hello_keys, bgp, rules, writes, metrics, .. } = &mut self.context;
         let Some(decision) = &self.decision else {
-            metrics.report(None);
-            return writes.want(Vec::new(), false);
+            self.context.metrics.report(None);
+            self.context.writes.want(Vec::new(), false);
+            return;
         };
 
-        let Decision { snapshot, step, report, .. } = &**decision;
+        let facts = self.speaker_facts(decision);
+        self.context.metrics.report(Some((&decision.step.announcements, &facts)));
+
+        let summary = summary(&decision.report.shared, &decision.report.macs, &self.unusable_gateways);
+        let mut wanted = vec![
+            (Target::Summary, Content::Summary(Box::new(summary))),
+            (Target::Speaker, Content::Speaker(Box::new(facts))),
+        ];
+        wanted.extend(self.state_files(decision));
+
+        let corrects_drift = decision.kept.is_some();
+        self.context.writes.want(wanted, corrects_drift);
+    }
+
+    fn speaker_facts(&self, decision: &Decision) -> SpeakerFacts {
+        let Context { incarnation, hello_keys, bgp, rules, .. } = &self.context;
+        let Decision { step, report, .. } = decision;
         let bgp = bgp.facts(&step.announcements.bgp);
         let no_key = if report.shared.key_id.is_none() { hello_keys.borrow().clone().err() } else { None };
         let rules = rules.status.borrow().clone();
-        let facts = SpeakerFacts {
+
+        SpeakerFacts {
             missing_rules: rules.missing,
             receives_forwarded: rules.is_receiving,
             report: report.clone(),
@@ -322,27 +347,22 @@ impl Worker {
             bgp,
             incarnation: incarnation.clone(),
             started: self.started,
-        };
-        metrics.report(Some((&step.announcements, &facts)));
-
-        let summary = summary(&report.shared, &report.macs, &self.unusable_gateways);
-        let mut wanted = vec![
-            (Target::Summary, Content::Summary(Box::new(summary))),
-            (Target::Speaker, Content::Speaker(Box::new(facts))),
-        ];
-        if let Some((claims, keys)) = &decision.kept {
-            wanted.extend([
-                (Target::Claims, Content::Claims(claims.clone())),
-                (Target::Keys, Content::Keys(keys.clone())),
-            ]);
-            // Until the watches have a snapshot, the file is better than anything that this speaker knows.
-            if report.staleness.is_none_or(|staleness| staleness.until.is_some()) {
-                let snapshot = KeptSnapshot::of(snapshot, |name, key| stores.password(name, key).ok());
-                wanted.push((Target::Snapshot, Content::Snapshot(Arc::new(snapshot))));
-            }
         }
+    }
 
-        let corrects_drift = decision.kept.is_some();
-        writes.want(wanted, corrects_drift);
+    /// The files for the next speaker of this node.
+    fn state_files(&self, decision: &Decision) -> Vec<(Target, Content)> {
+        let Some((claims, keys)) = &decision.kept else { return Vec::new() };
+        let mut files =
+            vec![(Target::Claims, Content::Claims(claims.clone())), (Target::Keys, Content::Keys(keys.clone()))];
+
+        // Until the watches have a snapshot, the file is better than anything that this speaker knows.
+        let uses_kept_snapshot = decision.report.staleness.is_some_and(|staleness| staleness.until.is_none());
+        if !uses_kept_snapshot {
+            let stores = &self.context.stores;
+            let snapshot = KeptSnapshot::of(&decision.snapshot, |name, key| stores.password(name, key).ok());
+            files.push((Target::Snapshot, Content::Snapshot(Arc::new(snapshot))));
+        }
+        files
     }
 }

@@ -152,21 +152,12 @@ impl BgpFacts {
     pub(crate) fn speaker(&self, report: &BgpReport, boot_time: Duration) -> SpeakerBgp {
         let sessions: Vec<SpeakerSession> =
             self.peers.iter().map(|(peer, facts)| self.session(peer, facts, boot_time)).collect();
-        let listeners = self.status.listener.addresses.iter().map(|(address, listening)| SpeakerListener {
-            address: address.to_string(),
-            port: match listening {
-                Listening::On(port) => Some((*port).into()),
-                Listening::Not(_) => None,
-            },
-            message: match listening {
-                Listening::On(_) => None,
-                Listening::Not(error) => Some(error.clone()),
-            },
-        });
+        let listeners = self.status.listener.addresses.iter().map(|(address, state)| speaker_listener(address, state));
+        let own = self.own.as_ref().ok();
 
         SpeakerBgp {
-            asn: self.own.as_ref().ok().map(|(asn, _)| asn.get().into()),
-            router_id: self.own.as_ref().ok().map(|(_, id)| id.to_string()),
+            asn: own.map(|(asn, _)| asn.get().into()),
+            router_id: own.map(|(_, id)| id.to_string()),
             message: self.own.as_ref().err().cloned(),
             booting: report.booting.then_some(true),
             listeners: Some(listeners.collect()),
@@ -180,8 +171,6 @@ impl BgpFacts {
     }
 
     fn session(&self, peer: &str, facts: &PeerFacts, boot_time: Duration) -> SpeakerSession {
-        // Rounded only once, because a time that differs between two reports would rewrite the BgpPeer.
-        let time = |at: Timestamp| api_time(WallTime(count((boot_time + at.since(Timestamp::ZERO)).as_secs())));
         let status = if self.refused.contains_key(peer) { None } else { self.status.sessions.get(peer) };
         // The next speaker of this node reads the last router here, before it has a session.
         let router = match status.and_then(super::config::established) {
@@ -201,28 +190,37 @@ impl BgpFacts {
             last_error_code: self.error_kind(peer).map(|kind| kind.code().to_owned()),
             ..SpeakerSession::default()
         };
-        let Some(status) = status else { return idle };
-
-        let negotiated = status.negotiated.as_ref();
-        let restart = negotiated.map(|negotiated| negotiated.graceful_restart.is_some_and(|restart| restart.is_mutual));
-        SpeakerSession {
-            state: Some(state_name(status.state).to_owned()),
-            since: Some(time(status.since)),
-            established_time: status.established_at.map(time),
-            local_address: status.local.map(|address| address.to_string()),
-            remote_address: status.remote.map(|address| address.to_string()),
-            hold_seconds: negotiated.map(|negotiated| count(negotiated.hold_time.unwrap_or_default().as_secs())),
-            keepalive_seconds: negotiated.and_then(|negotiated| negotiated.keepalive).map(|time| count(time.as_secs())),
-            interface: status.interface.clone(),
-            flaps: Some(count(status.flaps)),
-            families: session_families(status),
-            graceful_restart: restart,
-            bfd: status.bfd.as_ref().map(speaker_bfd),
-            last_error_time: status.last_down_at.map(time),
-            last_end: status.last_end.as_ref().map(describe),
-            last_end_time: status.last_end_at.map(time),
-            ..idle
+        match status {
+            Some(status) => with_driver_status(idle, status, boot_time),
+            None => idle,
         }
+    }
+}
+
+/// Completes the entry of a session that the driver runs.
+fn with_driver_status(idle: SpeakerSession, status: &SessionStatus, boot_time: Duration) -> SpeakerSession {
+    // Rounded only once, because a time that differs between two reports would rewrite the BgpPeer.
+    let time = |at: Timestamp| api_time(WallTime(count((boot_time + at.since(Timestamp::ZERO)).as_secs())));
+    let negotiated = status.negotiated.as_ref();
+    let restart = negotiated.map(|negotiated| negotiated.graceful_restart.is_some_and(|restart| restart.is_mutual));
+
+    SpeakerSession {
+        state: Some(state_name(status.state).to_owned()),
+        since: Some(time(status.since)),
+        established_time: status.established_at.map(time),
+        local_address: status.local.map(|address| address.to_string()),
+        remote_address: status.remote.map(|address| address.to_string()),
+        hold_seconds: negotiated.map(|negotiated| count(negotiated.hold_time.unwrap_or_default().as_secs())),
+        keepalive_seconds: negotiated.and_then(|negotiated| negotiated.keepalive).map(|time| count(time.as_secs())),
+        interface: status.interface.clone(),
+        flaps: Some(count(status.flaps)),
+        families: session_families(status),
+        graceful_restart: restart,
+        bfd: status.bfd.as_ref().map(speaker_bfd),
+        last_error_time: status.last_down_at.map(time),
+        last_end: status.last_end.as_ref().map(describe),
+        last_end_time: status.last_end_at.map(time),
+        ..idle
     }
 }
 
@@ -258,6 +256,14 @@ pub(crate) fn state_name(state: State) -> &'static str {
         State::OpenSent => "OPENSENT",
         State::OpenConfirm => "OPENCONFIRM",
         State::Established => "ESTABLISHED",
+    }
+}
+
+fn speaker_listener(address: &impl ToString, state: &Listening) -> SpeakerListener {
+    let address = address.to_string();
+    match state {
+        Listening::On(port) => SpeakerListener { address, port: Some((*port).into()), message: None },
+        Listening::Not(error) => SpeakerListener { address, port: None, message: Some(error.clone()) },
     }
 }
 

@@ -118,10 +118,30 @@ impl Routing {
 
         let present = netlink.mark_rules().await;
         let before = std::mem::take(&mut self.applied);
+        self.add_routes(&netlink, &wanted, &present, &before).await;
+
+        // The periodic check restores wanted routes, and repeats failed removals.
+        self.must_check = !wanted.is_empty();
+        for rule in present.into_iter().chain(before.iter().map(|route| route.rule)) {
+            let removal = remove_unless_used(&netlink, rule, &wanted).await;
+            self.must_check |= removal.is_err();
+        }
+    }
+
+    /// Records each wanted route as applied or refused. `present` has the rules that are in the kernel now.
+    async fn add_routes(
+        &mut self,
+        netlink: &Netlink,
+        wanted: &[Route],
+        present: &[MarkRule],
+        applied_before: &[Route],
+    ) {
         let refused_before = std::mem::take(&mut self.refused);
-        for route in &wanted {
+        for route in wanted {
             let gateway = route.hop.gateway;
-            match add(&netlink, route, present.contains(&route.rule), before.contains(route)).await {
+            let has_rule = present.contains(&route.rule);
+            let was_applied = applied_before.contains(route);
+            match add(netlink, route, has_rule, was_applied).await {
                 Ok(()) => self.applied.push(*route),
                 Err(error) => {
                     if !refused_before.contains_key(&gateway) {
@@ -133,12 +153,6 @@ impl Routing {
                     self.refused.insert(gateway, error.to_string());
                 }
             }
-        }
-
-        self.must_check = !wanted.is_empty();
-        for rule in present.into_iter().chain(before.iter().map(|route| route.rule)) {
-            let removal = remove_unless_used(&netlink, rule, &wanted).await;
-            self.must_check |= removal.is_err();
         }
     }
 }

@@ -58,12 +58,18 @@ impl Tables {
             }
         }
 
+        self.replace_tables(rules);
+        self.schedule_retry();
+    }
+
+    /// Creates or updates the tables that these rules need, and drops the others. A refused table keeps its error.
+    fn replace_tables(&mut self, rules: &BTreeMap<IpFamily, Rules>) {
         let mut before = std::mem::take(&mut self.all);
         for feature in Feature::ALL {
             if feature == Feature::Forward && self.is_strict() {
                 continue;
             }
-            for (family, rules) in &*rules {
+            for (family, rules) in rules {
                 let Some(content) = feature.table(*family, rules) else { continue };
                 let table = match before.remove(&(feature, *family)) {
                     Some(table) => table.and_then(|table| table.update(content)),
@@ -72,7 +78,9 @@ impl Tables {
                 self.all.insert((feature, *family), table);
             }
         }
+    }
 
+    fn schedule_retry(&mut self) {
         if self.all.values().all(Result::is_ok) {
             self.backoff.succeeded();
         } else if self.retry_at.is_none() {
