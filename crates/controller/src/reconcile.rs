@@ -107,24 +107,7 @@ async fn lead_until_restore(context: Context, term: Term, ended: &CancellationTo
         return;
     }
 
-    let memory = Memory::new(Limits { request_timeout: REQUEST_TIMEOUT, conflict_counts: context.conflict_quarantine });
-    let mut leader = Leader {
-        context,
-        term,
-        memory,
-        pace: DecisionPace::new(clock::now()),
-        waiting: VecDeque::new(),
-        writes: JoinSet::new(),
-        lists: JoinSet::new(),
-        pause_until: None,
-        throttled: Backoff::new(PAUSE, LONGEST_PAUSE),
-        answered_at: None,
-        reported_unreadable: BTreeSet::new(),
-        unsettled_until: None,
-        only_observed: false,
-        other_load_balancers: Vec::new(),
-    };
-
+    let mut leader = Leader::new(context, term);
     leader.run(restores, ended).await;
     leader.finish().await;
     tokio::spawn(leader.send_late_events());
@@ -166,6 +149,27 @@ async fn list_before_leading(context: &Context, term: &Term, ended: &Cancellatio
 }
 
 impl Leader {
+    fn new(context: Context, term: Term) -> Self {
+        let limits = Limits { request_timeout: REQUEST_TIMEOUT, conflict_counts: context.conflict_quarantine };
+        Self {
+            context,
+            term,
+            memory: Memory::new(limits),
+            pace: DecisionPace::new(clock::now()),
+            waiting: VecDeque::new(),
+            writes: JoinSet::new(),
+            lists: JoinSet::new(),
+            pause_until: None,
+            throttled: Backoff::new(PAUSE, LONGEST_PAUSE),
+            answered_at: None,
+            reported_unreadable: BTreeSet::new(),
+            unsettled_until: None,
+            only_observed: false,
+            other_load_balancers: Vec::new(),
+        }
+    }
+
+    /// Runs until the term ends or etcd is restored. `restores` is the number of restores seen before the last list.
     async fn run(&mut self, restores: u64, ended: &CancellationToken) {
         let mut due = Some(clock::now());
         while self.context.stores.restores() == restores {
@@ -257,7 +261,8 @@ impl Leader {
         let due = self.decide(now);
         // The next decision is due at once if this one could not return all writes. The API server sets the pace of
         // such decisions.
-        if due.is_none_or(|at| at > now) {
+        let has_more_writes = due.is_some_and(|at| at <= now);
+        if !has_more_writes {
             self.pace.decided(clock::thread_cpu_time().saturating_sub(cpu_time_before), clock::now());
         }
 
@@ -359,23 +364,9 @@ impl Leader {
             let Some(Planned { id, action }) = self.waiting.pop_front() else { return };
             if let Action::Emit(event) = action {
                 self.context.events.send(event);
-                continue;
+            } else {
+                self.writes.spawn(write_if_leading(self.context.writer.clone(), self.term.clone(), id, action));
             }
-
-            let writer = self.context.writer.clone();
-            let term = self.term.clone();
-            let category = action.category();
-            let object = action.object().to_string();
-            self.writes.spawn(async move {
-                // The process may have been stopped since the decision, so the check comes last.
-                let was_sent = term.is_valid(clock::now());
-                let outcome = if was_sent {
-                    act(&writer, action).await
-                } else {
-                    WriteOutcome::Unreachable { message: "no longer the leader".to_owned() }
-                };
-                FinishedWrite { id, action: category, object, outcome, was_sent }
-            });
         }
     }
 
@@ -403,14 +394,7 @@ impl Leader {
             }
             WriteOutcome::Unknown { message } => {
                 debug!({ fields::OBJECT } = object, action, message, "no response to a write");
-                // If other writes get answers, one slow object (perhaps with a webhook) does not delay them.
-                let others_get_answers = self.answered_at.is_some_and(|at| now.since(at) < REQUEST_TIMEOUT);
-                if !others_get_answers {
-                    self.pause_until = Some(now + PAUSE);
-                }
-                if was_sent {
-                    self.unsettled_until = Some(now + REQUEST_TIMEOUT);
-                }
+                self.on_unknown_outcome(was_sent, now);
             }
             written => {
                 self.throttled.succeeded();
@@ -424,6 +408,17 @@ impl Leader {
         self.memory.on_written(id, outcome, now);
     }
 
+    fn on_unknown_outcome(&mut self, was_sent: bool, now: Timestamp) {
+        // If other writes get answers, one slow object (perhaps with a webhook) does not delay them.
+        let others_get_answers = self.answered_at.is_some_and(|at| now.since(at) < REQUEST_TIMEOUT);
+        if !others_get_answers {
+            self.pause_until = Some(now + PAUSE);
+        }
+        if was_sent {
+            self.unsettled_until = Some(now + REQUEST_TIMEOUT);
+        }
+    }
+
     /// Pauses all writes, at least for the time that the API server requests.
     fn pause_for_overload(&mut self, now: Timestamp) {
         if self.pause_until.is_some_and(|until| until > now) {
@@ -433,6 +428,20 @@ impl Leader {
         info!(millis = until.since(now).as_millis(), "API server returned 429; pausing writes");
         self.pause_until = Some(until);
     }
+}
+
+async fn write_if_leading(writer: Writer, term: Term, id: ActionId, action: Action) -> FinishedWrite {
+    let category = action.category();
+    let object = action.object().to_string();
+
+    // The process may have been stopped since the decision, so the check comes last.
+    let is_leading = term.is_valid(clock::now());
+    let outcome = if is_leading {
+        act(&writer, action).await
+    } else {
+        WriteOutcome::Unreachable { message: "no longer the leader".to_owned() }
+    };
+    FinishedWrite { id, action: category, object, outcome, was_sent: is_leading }
 }
 
 /// The earlier of two times.

@@ -88,11 +88,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     // `None` if the loop has ended, and the result of the process if another task has ended first.
     let interruption = tokio::select! {
         () = &mut leading => None,
-        // Some tasks end with the shutdown, which may begin while this waits.
-        ended = tasks.join_next(), if !shutdown.is_cancelled() => {
-            Some(if shutdown.is_cancelled() { Ok(()) } else { Err(unexpected_end(ended)) })
-        }
-        ended = election.join_next() => Some(Err(unexpected_end(ended))),
+        result = wait_for_task_exit(&mut tasks, &mut election, &shutdown) => Some(result),
     };
     if interruption.is_some() {
         // A released Lease means that no write is in flight. This must also hold after an error.
@@ -104,6 +100,21 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     while election.join_next().await.is_some() {}
     info!("shutdown complete");
     interruption.unwrap_or(Ok(()))
+}
+
+/// Waits until a background task exits. That is an error, unless the shutdown has ended the task.
+async fn wait_for_task_exit(
+    tasks: &mut JoinSet<&'static str>,
+    election: &mut JoinSet<&'static str>,
+    shutdown: &CancellationToken,
+) -> anyhow::Result<()> {
+    tokio::select! {
+        // Some tasks end with the shutdown, which may begin while this waits.
+        ended = tasks.join_next(), if !shutdown.is_cancelled() => {
+            if shutdown.is_cancelled() { Ok(()) } else { Err(unexpected_end(ended)) }
+        }
+        ended = election.join_next() => Err(unexpected_end(ended)),
+    }
 }
 
 /// Returns after `shutdown`, as soon as no write is in flight.
