@@ -204,20 +204,31 @@ impl Stores {
             Watches { clients, is_trimmed: scope.is_trimmed, node, signal: &signal, tasks, started: Vec::new() };
         let speakers = watches.start(scope.speakers, own_speaker_or_all);
         let summaries: Watched<Summaries> = watches.start(scope.speakers, Selection::All);
+        let services = watches.start(true, Selection::All);
+        let eips = watches.start(true, Selection::All);
+        let namespaces = watches.start(scope.namespaces, Selection::All);
+        let nodes = watches.start(true, Selection::All);
+        let endpoints = watches.start(scope.endpoints, no_headless);
+        let bgp_confs = watches.start(scope.bgp, Selection::All);
+        let bgp_peers = watches.start(scope.bgp, Selection::All);
+
+        let contact = Contact::start(clients, watches.started, signal.clone(), tasks);
+        let silent_speakers = node.map(|node| {
+            let client = clients.ordinary.clone();
+            let store = Arc::clone(&summaries.store);
+            SilentSpeakers::start(node.clone(), client, namespace.to_owned(), store, signal.clone(), tasks)
+        });
+
         Self {
-            services: watches.start(true, Selection::All),
-            eips: watches.start(true, Selection::All),
-            namespaces: watches.start(scope.namespaces, Selection::All),
-            nodes: watches.start(true, Selection::All),
-            endpoints: watches.start(scope.endpoints, no_headless),
-            bgp_confs: watches.start(scope.bgp, Selection::All),
-            bgp_peers: watches.start(scope.bgp, Selection::All),
-            contact: Contact::start(clients, watches.started, signal.clone(), tasks),
-            silent_speakers: node.map(|node| {
-                let client = clients.ordinary.clone();
-                let store = Arc::clone(&summaries.store);
-                SilentSpeakers::start(node.clone(), client, namespace.to_owned(), store, signal.clone(), tasks)
-            }),
+            services,
+            eips,
+            namespaces,
+            nodes,
+            endpoints,
+            bgp_confs,
+            bgp_peers,
+            contact,
+            silent_speakers,
             speakers,
             summaries,
             is_trimmed: scope.is_trimmed,
@@ -247,6 +258,12 @@ impl Stores {
     /// The watches that have not finished their first list. [`Stores::snapshot`] answers when there is none.
     #[must_use]
     pub fn awaited(&self) -> Vec<Awaited> {
+        let mut awaited = self.awaited_lists();
+        awaited.extend(self.awaited_policy());
+        awaited
+    }
+
+    fn awaited_lists(&self) -> Vec<Awaited> {
         let watches = [
             self.services.awaited(),
             self.eips.awaited(),
@@ -265,22 +282,29 @@ impl Stores {
         {
             awaited.push(Awaited { kind: "openelb", trouble: detection.trouble() });
         }
-
-        if let Some(references) = &self.references {
-            // Each snapshot passes here, so the references follow the changes of the BGP objects.
-            references.set_wanted(&self.bgp_confs.objects(), &self.bgp_peers.objects(), self.with_passwords);
-            if references.is_awaited() {
-                awaited.push(Awaited { kind: "configmaps", trouble: references.trouble() });
-            }
-        }
         awaited
     }
 
+    fn awaited_policy(&self) -> Option<Awaited> {
+        let references = self.references.as_ref()?;
+        references.is_awaited().then(|| Awaited { kind: "configmaps", trouble: references.trouble() })
+    }
+
+    /// Polls the policy and the passwords that the BGP objects name now.
+    fn update_references(&self) {
+        if let Some(references) = &self.references {
+            references.set_wanted(&self.bgp_confs.objects(), &self.bgp_peers.objects(), self.with_passwords);
+        }
+    }
+
     /// The cluster as the watches show it now. `None` until every watch has finished its first list, because a missing
-    /// object would look deleted.
+    /// object would look deleted. Also starts to poll the policy and the passwords that the BGP objects name.
     #[must_use]
     pub fn snapshot(&self, settings: &Settings) -> Option<Snapshot> {
-        if !self.awaited().is_empty() {
+        // In this order, because only a complete list of the BgpConfs shows whether a policy must be read.
+        let has_listed = self.awaited_lists().is_empty();
+        self.update_references();
+        if !has_listed || self.awaited_policy().is_some() {
             return None;
         }
 

@@ -223,6 +223,15 @@ impl<K: Kind> Watch<K> {
             self.backoff.succeeded();
         }
 
+        self.update_store_after(error);
+
+        let delay = self.backoff.failed().max(self.throttle.until().since(now()));
+        self.report_failure(error, delay);
+        delay
+    }
+
+    /// Marks the store as interrupted, unless the error is a missing CRD that is optional or was deleted.
+    fn update_store_after(&self, error: &WatchError) {
         if Self::is_optional_crd_missing(error) && !self.store.has_listed() {
             self.store.replace(Listing::new(), ResourceVersion(0));
         }
@@ -232,10 +241,6 @@ impl<K: Kind> Watch<K> {
             WatchError::NoSuchKind if has_listed => freshness.listed(now()),
             _ => freshness.interrupted(now()),
         });
-
-        let delay = self.backoff.failed().max(self.throttle.until().since(now()));
-        self.report_failure(error, delay);
-        delay
     }
 
     /// Only the first failure of a series is a warning.
@@ -281,6 +286,8 @@ async fn send_observed<K: Kind>(
     if !is_watch {
         return Ok(client.send(request).await?);
     }
+
+    // `watcher` reopens a closed watch without a pause. This error makes the caller back off.
     if store.watched_for().is_some_and(|lasted| lasted < MIN_WATCH_TIME) {
         return Err(WatchError::Unreachable("the watch was closed immediately".to_owned()).into());
     }

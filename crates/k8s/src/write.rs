@@ -148,6 +148,7 @@ impl Writer {
         });
         let mark = serde_json::json!({"ready": false, "expiredTime": now, "conditions": [not_ready]});
         match self.merge_status::<api::Speaker>(node, mark).await {
+            // The node has no Speaker, so only its summary had to be marked.
             Outcome::Gone => of_summary,
             outcome => outcome,
         }

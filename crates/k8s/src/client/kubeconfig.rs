@@ -55,12 +55,7 @@ fn load(source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
     let cluster =
         named.and_then(|named| named.cluster).ok_or(KubeconfigError::LoadClusterOfContext(context.cluster))?;
 
-    let server = cluster.server.as_ref().ok_or(KubeconfigError::MissingClusterUrl)?;
-    // kube panics for a URL without a scheme.
-    let server = if server.contains("://") { server.clone() } else { format!("https://{server}") };
-    let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
-    config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
-    config.tls_server_name = cluster.tls_server_name.clone().filter(|name| !name.is_empty());
+    let mut config = server_config(&cluster)?;
     if let Some(namespace) = context.namespace {
         config.default_namespace = namespace;
     }
@@ -68,9 +63,7 @@ fn load(source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
     // This conversion reads the certificate authority from its field or its file.
     let loaded = ExecAuthCluster::try_from(&cluster)?;
     if let Some(authority) = &loaded.certificate_authority_data {
-        let mut blocks = pem::parse_many(authority).map_err(KubeconfigError::ParseCertificates)?;
-        blocks.retain(|block| block.tag() == "CERTIFICATE");
-        config.root_cert = Some(blocks.into_iter().map(pem::Pem::into_contents).collect());
+        config.root_cert = Some(parse_certificates(authority)?);
     }
 
     // A context without a user is valid, for example for `kubectl proxy`.
@@ -81,6 +74,24 @@ fn load(source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
         plugin.cluster = Some(loaded);
     }
     Ok((config, cluster))
+}
+
+fn server_config(cluster: &Cluster) -> Result<Config, KubeconfigError> {
+    let server = cluster.server.as_ref().ok_or(KubeconfigError::MissingClusterUrl)?;
+    // kube panics for a URL without a scheme.
+    let server = if server.contains("://") { server.clone() } else { format!("https://{server}") };
+
+    let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
+    config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
+    config.tls_server_name = cluster.tls_server_name.clone().filter(|name| !name.is_empty());
+    Ok(config)
+}
+
+/// The certificates of a PEM bundle, each in DER.
+fn parse_certificates(bundle: &[u8]) -> Result<Vec<Vec<u8>>, KubeconfigError> {
+    let mut blocks = pem::parse_many(bundle).map_err(KubeconfigError::ParseCertificates)?;
+    blocks.retain(|block| block.tag() == "CERTIFICATE");
+    Ok(blocks.into_iter().map(pem::Pem::into_contents).collect())
 }
 
 fn read(source: &Source) -> Result<Kubeconfig, KubeconfigError> {

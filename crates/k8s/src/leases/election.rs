@@ -204,6 +204,7 @@ impl Election {
         }
     }
 
+    /// Begins the next request, or says how long to wait for it.
     pub fn next(&mut self, now: Timestamp) -> Next {
         if self.done {
             return Next::Done;
@@ -223,7 +224,8 @@ impl Election {
 
         if self.stopping {
             if self.holds_lease() {
-                return Next::Write(self.update(None));
+                let release = self.update(None);
+                return Next::Write(release);
             }
             self.done = true;
             return Next::Done;
@@ -231,13 +233,17 @@ impl Election {
 
         if self.holds_lease() || self.is_free(now) {
             if self.seen.is_none() {
-                // Set before the answer, because the write may succeed without one.
+                // This write creates the Lease. The wait starts now, because the write may succeed without an answer.
                 self.leads_from = now + self.creation_wait;
             }
             return Next::Write(self.update(Some(self.identity.clone())));
         }
 
-        // Another candidate holds the Lease. Read it again, at the latest when it expires.
+        self.schedule_read(now)
+    }
+
+    /// Another candidate holds the Lease. Reads it again after the retry period, or when it expires if that is earlier.
+    fn schedule_read(&mut self, now: Timestamp) -> Next {
         self.is_known = false;
         self.next_at = now + self.retry_period;
         if let Some(expiry) = self.expiry() {

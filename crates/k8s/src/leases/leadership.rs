@@ -245,6 +245,16 @@ impl Candidate {
         }
     }
 
+    async fn send_update(&self, update: &LeaseUpdate, renewed: jiff::Timestamp) -> Outcome {
+        let lease = self.lease(update, renewed);
+        let params = PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() };
+        let limit = self.candidacy.timing.request_timeout;
+        match update.expected {
+            None => outcome_of(limit, None, self.api.create(&params, &lease)).await,
+            expected => outcome_of(limit, expected, self.api.replace(&self.candidacy.lease, &params, &lease)).await,
+        }
+    }
+
     async fn write(&mut self, update: LeaseUpdate) {
         let was_free = self.election.holder().is_none();
         let renewed = jiff::Timestamp::now();
@@ -252,16 +262,7 @@ impl Candidate {
             self.acquired = Some(renewed);
         }
 
-        let lease = self.lease(&update, renewed);
-        let params = PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() };
-        let limit = self.candidacy.timing.request_timeout;
-        let outcome = match update.expected {
-            None => outcome_of(limit, None, self.api.create(&params, &lease)).await,
-            Some(_) => {
-                outcome_of(limit, update.expected, self.api.replace(&self.candidacy.lease, &params, &lease)).await
-            }
-        };
-
+        let outcome = self.send_update(&update, renewed).await;
         let now = clock::now();
         match outcome {
             Outcome::Written { version } | Outcome::Unchanged { version } => {

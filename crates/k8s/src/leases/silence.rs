@@ -65,15 +65,14 @@ impl Silence {
         for node in nodes {
             let name = lease_name(&node);
             let is_renewed = leases.get(&name).is_some_and(|lease| self.leases.get(&name) != Some(lease));
-            let mut deadline = match self.deadlines.get(&node) {
-                Some(known) if !is_renewed => *known,
+            let deadline = match self.deadlines.get(&node) {
+                // A speaker that is already silent stays silent, even after an outage.
+                Some(None) if !is_renewed => None,
+                _ if was_unreadable || was_unwritable => Some(now + AFTER_OUTAGE),
+                Some(Some(deadline)) if !is_renewed => (*deadline > now).then_some(*deadline),
                 _ => Some(now + EXPIRES_AFTER),
             };
-            // An outage extends a deadline, but a speaker that is already silent stays silent.
-            if (was_unreadable || was_unwritable) && deadline.is_some() {
-                deadline = Some(now + AFTER_OUTAGE);
-            }
-            deadlines.insert(node, deadline.filter(|at| *at > now));
+            deadlines.insert(node, deadline);
         }
         self.deadlines = deadlines;
 

@@ -236,19 +236,7 @@ pub async fn expire_reports(
             if !may_write() {
                 break;
             }
-            match writer.expire_speaker(&node).await {
-                Outcome::Written { .. } => {
-                    warn!(
-                        %node,
-                        "the speaker on this node has stopped renewing its Lease; its report has expired"
-                    );
-                    observer.silence.forget(&node);
-                }
-                outcome => {
-                    let error = described(&outcome);
-                    info!(%node, error, "cannot mark an unresponsive speaker's report as expired; trying again");
-                }
-            }
+            expire_report(&writer, &node, &mut observer.silence).await;
         }
 
         for node in orphaned_summaries(&stores) {
@@ -257,6 +245,19 @@ pub async fn expire_reports(
             }
             let outcome = writer.delete_summary(&node).await;
             debug!(%node, outcome = outcome.category(), "deleting the summary of a deleted Speaker");
+        }
+    }
+}
+
+async fn expire_report(writer: &Writer, node: &NodeName, silence: &mut Silence) {
+    match writer.expire_speaker(node).await {
+        Outcome::Written { .. } => {
+            warn!(%node, "the speaker on this node has stopped renewing its Lease; its report has expired");
+            silence.forget(node);
+        }
+        outcome => {
+            let error = described(&outcome);
+            info!(%node, error, "cannot mark an unresponsive speaker's report as expired; trying again");
         }
     }
 }

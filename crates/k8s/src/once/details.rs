@@ -60,6 +60,7 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     let issues = &mut snapshot.issues;
     snapshot.bgp_confs = objects_or_missing(confs, Part::BgpConfs, missing, issues);
     snapshot.bgp_peers = objects_or_missing(peers, Part::BgpPeers, missing, issues);
+    // Of these two, only the errors matter.
     ok_or_missing(others, Part::OtherLoadBalancers, missing);
     ok_or_missing(summaries, Part::SpeakerSummaries, missing);
     let details = Details {

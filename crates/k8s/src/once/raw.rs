@@ -40,6 +40,7 @@ pub async fn list(
         selection = selection.limit(size.objects());
         let request = Request::new(path).list(&selection).map_err(kube::Error::BuildRequest)?;
         let page: Page = match with_list_timeout(client.request(request)).await {
+            // Try again with a smaller page, unless this is the smallest.
             Err(WatchError::Timeout(_)) if size.after_timeout() != size => {
                 size = size.after_timeout();
                 continue;

@@ -162,18 +162,26 @@ impl References {
 
     /// Reads everything once. Returns false if the API server did not answer.
     async fn read_all(&self, client: &Client, wanted: &Wanted) -> bool {
-        let mut is_answered = true;
-        let mut trouble = None;
-        if let Some((name, _)) = &wanted.policy {
-            match self.get::<ConfigMap>(client, name).await {
-                Ok(found) => self.update_policy(name, found),
-                Err(error) => {
-                    trouble = Some(error.to_string());
-                    is_answered = false;
-                }
-            }
-        }
+        let policy_result = self.read_policy(client, wanted).await;
+        let are_secrets_answered = self.read_passwords(client, wanted).await;
 
+        self.forget_unwanted(wanted);
+        *locked(&self.trouble) = policy_result.as_ref().err().map(ToString::to_string);
+        policy_result.is_ok() && are_secrets_answered
+    }
+
+    /// Fails only if the API server did not answer.
+    async fn read_policy(&self, client: &Client, wanted: &Wanted) -> Result<(), WatchError> {
+        if let Some((name, _)) = &wanted.policy {
+            let found = self.get::<ConfigMap>(client, name).await?;
+            self.update_policy(name, found);
+        }
+        Ok(())
+    }
+
+    /// Reads each Secret once. Returns false if the API server did not answer.
+    async fn read_passwords(&self, client: &Client, wanted: &Wanted) -> bool {
+        let mut is_answered = true;
         let secrets: BTreeSet<&String> = wanted.passwords.keys().map(|(name, _)| name).collect();
         for name in secrets {
             let found = self.get::<Secret>(client, name).await;
@@ -182,8 +190,6 @@ impl References {
             self.update_passwords(name, keys, &found);
         }
 
-        self.forget_unwanted(wanted);
-        *locked(&self.trouble) = trouble;
         is_answered
     }
 
@@ -221,11 +227,7 @@ impl References {
     }
 
     fn update_policy(&self, name: &str, found: Result<ConfigMap, String>) {
-        let text = found.and_then(|map| {
-            let text = map.data.and_then(|mut data| data.remove(POLICY_KEY));
-            text.ok_or_else(|| format!("ConfigMap {name} has no key {POLICY_KEY}"))
-        });
-        let (policy, mut issues) = match text {
+        let (policy, mut issues) = match found.and_then(|map| policy_text(name, map)) {
             Ok(text) => policy(name, &text),
             Err(message) => (None, vec![policy_issue(message)]),
         };
@@ -303,6 +305,11 @@ fn named_passwords(peers: &BTreeMap<String, Arc<BgpPeer>>) -> BTreeMap<PasswordN
 /// advertises nothing.
 const POLICY_FALLBACK: &str = "until this is corrected, speakers use the last policy that they read, \
     and a speaker without one advertises nothing";
+
+fn policy_text(name: &str, map: ConfigMap) -> Result<String, String> {
+    let text = map.data.and_then(|mut data| data.remove(POLICY_KEY));
+    text.ok_or_else(|| format!("ConfigMap {name} has no key {POLICY_KEY}"))
+}
 
 /// An issue of the whole file.
 fn policy_issue(message: String) -> Issue {

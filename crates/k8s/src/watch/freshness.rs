@@ -33,7 +33,7 @@ impl Freshness {
         *self = Self { lost_at: None, needs_list: false, listed_at: now };
     }
 
-    /// The watch follows no changes any more. A silent connection is noticed up to [`REQUEST_TIMEOUT`] late.
+    /// The watch no longer follows changes. A silent connection is noticed up to [`REQUEST_TIMEOUT`] late.
     pub(crate) fn interrupted(&mut self, now: Timestamp) {
         self.lost_at.get_or_insert(Timestamp::ZERO + now.since(Timestamp::ZERO + REQUEST_TIMEOUT));
     }
