@@ -154,23 +154,28 @@ pub async fn count_changes(changes: watch::Sender<u64>) {
     let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
     loop {
         match Subscription::open() {
-            Ok(mut subscription) => {
+            Ok(subscription) => {
                 backoff.succeeded();
-                // Count once for all changes before this connection.
-                changes.send_modify(|count| *count += 1);
-                // Count the first message at once: a link may have lost its carrier.
-                while subscription.changed().await {
-                    changes.send_modify(|count| *count += 1);
-                    let has_changed_again = subscription.debounce(COUNT_DEBOUNCE).await;
-                    if has_changed_again {
-                        changes.send_modify(|count| *count += 1);
-                    }
-                }
+                count_until_closed(subscription, &changes).await;
                 warn!("netlink connection closed; reconnecting");
             }
             Err(error) => warn!(%error, "cannot watch the node's addresses; trying again"),
         }
         tokio::time::sleep(backoff.failed()).await;
+    }
+}
+
+async fn count_until_closed(mut subscription: Subscription, changes: &watch::Sender<u64>) {
+    // Count once for all changes before this connection.
+    changes.send_modify(|count| *count += 1);
+
+    while subscription.changed().await {
+        // Count the first message at once: a link may have lost its carrier.
+        changes.send_modify(|count| *count += 1);
+        let has_changed_again = subscription.debounce(COUNT_DEBOUNCE).await;
+        if has_changed_again {
+            changes.send_modify(|count| *count += 1);
+        }
     }
 }
 
@@ -238,10 +243,7 @@ fn assemble(links: &[LinkMessage], addresses: &[AddressMessage]) -> Interfaces {
             up: link.header.flags.contains(LinkFlags::Up | LinkFlags::LowerUp),
             prefixes,
             secondary: secondary.remove(&link.header.index).unwrap_or_default(),
-            controller: link.attributes.iter().find_map(|attribute| match attribute {
-                LinkAttribute::Controller(index) => controllers.get(index).cloned(),
-                _ => None,
-            }),
+            controller: controller_of(link, &controllers),
             loopback: link.header.flags.contains(LinkFlags::Loopback),
             no_arp: link.header.flags.contains(LinkFlags::Noarp),
             bridge: is_kind(link, InfoKind::Bridge),
@@ -249,6 +251,14 @@ fn assemble(links: &[LinkMessage], addresses: &[AddressMessage]) -> Interfaces {
         by_name.insert(interface.name.clone(), interface);
     }
     Interfaces { by_name }
+}
+
+/// The bridge or bond of which this link is a port. `controllers` has the names by interface index.
+fn controller_of(link: &LinkMessage, controllers: &BTreeMap<u32, InterfaceName>) -> Option<InterfaceName> {
+    link.attributes.iter().find_map(|attribute| match attribute {
+        LinkAttribute::Controller(index) => controllers.get(index).cloned(),
+        _ => None,
+    })
 }
 
 fn name_of(link: &LinkMessage) -> Option<InterfaceName> {
