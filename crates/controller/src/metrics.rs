@@ -117,35 +117,35 @@ impl ControllerMetrics {
         this
     }
 
-    pub(crate) fn wrote(&self, action: &'static str, outcome: &'static str) {
+    pub(crate) fn count_write(&self, action: &'static str, outcome: &'static str) {
         *self.counts().writes.entry((action, outcome)).or_default() += 1;
     }
 
-    pub(crate) fn began_leading(&self) {
+    pub(crate) fn record_term_start(&self) {
         let mut counts = self.counts();
         counts.terms += 1;
         counts.is_leading = true;
     }
 
-    pub(crate) fn lost_leadership(&self) {
+    pub(crate) fn count_lost_term(&self) {
         self.counts().terms_lost += 1;
     }
 
-    pub(crate) fn ended_leading(&self) {
+    pub(crate) fn record_term_end(&self) {
         let mut counts = self.counts();
         counts.is_leading = false;
         counts.retrying = 0;
         counts.overview = None;
     }
 
-    pub(crate) fn decided(&self, took: Duration, retrying: usize) {
+    pub(crate) fn record_decision(&self, took: Duration, retrying: usize) {
         let mut counts = self.counts();
         counts.decision.observe(took.as_secs_f64());
         counts.retrying = retrying;
     }
 
     /// Sets the decision that the metrics about the cluster show from now on.
-    pub(crate) fn show(&self, stores: Arc<Stores>, snapshot: Snapshot, plan: Plan, overlay: Overlay) {
+    pub(crate) fn set_overview_inputs(&self, stores: Arc<Stores>, snapshot: Snapshot, plan: Plan, overlay: Overlay) {
         let compute = move || {
             let unreadable: Vec<_> = stores.unreadable().into_iter().map(|(issue, _)| issue).collect();
             Arc::new(overview(&snapshot, &plan, &overlay, &unreadable))

@@ -36,7 +36,7 @@ impl DecisionPace {
     }
 
     /// Records a decision that has ended and has used this CPU time.
-    pub(crate) fn decided(&mut self, cost: Duration, now: Timestamp) {
+    pub(crate) fn record_decision(&mut self, cost: Duration, now: Timestamp) {
         self.used += cost;
         self.not_before = now + self.share.pause(now, self.used).min(LONGEST_PAUSE);
     }
@@ -51,7 +51,7 @@ mod tests {
         let (mut now, mut used, mut longest) = (Timestamp::ZERO, Duration::ZERO, Duration::ZERO);
         while now < Timestamp::from_millis(100_000) {
             (now, used) = (now + cost, used + cost);
-            pace.decided(cost, now);
+            pace.record_decision(cost, now);
             longest = longest.max(pace.not_before().since(now));
             now = pace.not_before();
         }
@@ -72,7 +72,7 @@ mod tests {
         let mut now = stream(&mut pace, cost).0 + Duration::from_secs(20);
         for _ in 0..6 {
             now = now + cost;
-            pace.decided(cost, now);
+            pace.record_decision(cost, now);
             assert_eq!(pace.not_before(), now);
         }
     }

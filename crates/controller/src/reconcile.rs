@@ -175,7 +175,7 @@ impl Leader {
         while self.context.stores.restores() == restores {
             let now = clock::now();
             if due.is_some_and(|at| at <= now) {
-                due = self.round(now);
+                due = self.run_round(now);
             }
             tokio::select! {
                 () = ended.cancelled() => return,
@@ -236,7 +236,7 @@ impl Leader {
 
     /// Starts writes, decides if none is left to start, and returns when the next round is due. A write that ends also
     /// makes a round due.
-    fn round(&mut self, now: Timestamp) -> Option<Timestamp> {
+    fn run_round(&mut self, now: Timestamp) -> Option<Timestamp> {
         if let Some(until) = self.pause_until.filter(|until| *until > now) {
             return Some(until);
         }
@@ -263,7 +263,7 @@ impl Leader {
         // such decisions.
         let has_more_writes = due.is_some_and(|at| at <= now);
         if !has_more_writes {
-            self.pace.decided(clock::thread_cpu_time().saturating_sub(cpu_time_before), clock::now());
+            self.pace.record_decision(clock::thread_cpu_time().saturating_sub(cpu_time_before), clock::now());
         }
 
         self.start_writes();
@@ -275,12 +275,12 @@ impl Leader {
         let snapshot = self.context.stores.snapshot(&self.context.settings)?;
         let begun = Instant::now();
         let step = step(&snapshot, &mut self.memory, now);
-        self.context.metrics.decided(begun.elapsed(), self.memory.retries().count());
+        self.context.metrics.record_decision(begun.elapsed(), self.memory.retries().count());
         let Step { actions, next_wake, relist_after, plan, overlay, only_observes } = step;
 
         self.log_openelb(only_observes, &snapshot);
         self.log_other_load_balancers(snapshot.other_load_balancers.clone());
-        self.context.metrics.show(Arc::clone(&self.context.stores), snapshot, plan, overlay);
+        self.context.metrics.set_overview_inputs(Arc::clone(&self.context.stores), snapshot, plan, overlay);
 
         self.waiting.extend(actions);
         if !only_observes {
@@ -378,7 +378,7 @@ impl Leader {
             Err(error) => std::panic::resume_unwind(error.into_panic()),
         };
         let now = clock::now();
-        self.context.metrics.wrote(action, if was_sent { outcome.category() } else { "NotSent" });
+        self.context.metrics.count_write(action, if was_sent { outcome.category() } else { "NotSent" });
 
         match &outcome {
             WriteOutcome::Refused { code: WriteOutcome::TOO_MANY_REQUESTS, .. } => self.pause_for_overload(now),

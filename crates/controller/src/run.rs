@@ -127,7 +127,7 @@ async fn lead_whenever_elected(context: Context, mut leadership: Leadership, shu
         // The election task has ended. `run` detects this too.
         let Some(term) = term else { return };
         info!(was_free = term.was_free, "became the leader");
-        context.metrics.began_leading();
+        context.metrics.record_term_start();
 
         let ended = shutdown.child_token();
         let mut watched = term.clone();
@@ -137,12 +137,12 @@ async fn lead_whenever_elected(context: Context, mut leadership: Leadership, shu
             () = &mut work => (),
             () = watched.ended() => {
                 warn!("lost leadership: the Lease could not be renewed in time, or another replica acquired it");
-                context.metrics.lost_leadership();
+                context.metrics.count_lost_term();
                 ended.cancel();
                 work.await;
             }
         }
-        context.metrics.ended_leading();
+        context.metrics.record_term_end();
     }
 }
 

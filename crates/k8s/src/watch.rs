@@ -106,10 +106,10 @@ impl<K: Kind> Watch<K> {
                 Ok(()) => tokio::select! {
                     Some(request) = relists.recv() => {
                         waiting.push(request);
-                        store.freshness(|freshness| freshness.interrupted(now()));
+                        store.with_freshness(|freshness| freshness.record_interruption(now()));
                         continue;
                     }
-                    () = store.needs_list() => WatchError::OutOfDate,
+                    () = store.wait_until_list_needed() => WatchError::OutOfDate,
                     error = self.follow(&mut events) => error,
                 },
                 Err(error) => {
@@ -236,10 +236,10 @@ impl<K: Kind> Watch<K> {
             self.store.replace(Listing::new(), ResourceVersion(0));
         }
         let has_listed = self.store.has_listed();
-        self.store.freshness(|freshness| match error {
+        self.store.with_freshness(|freshness| match error {
             // The last state of a deleted kind stays in force. It must not stop the work with the other kinds.
-            WatchError::NoSuchKind if has_listed => freshness.listed(now()),
-            _ => freshness.interrupted(now()),
+            WatchError::NoSuchKind if has_listed => freshness.record_list(now()),
+            _ => freshness.record_interruption(now()),
         });
     }
 
@@ -298,7 +298,7 @@ async fn send_observed<K: Kind>(
         return Ok(answer);
     }
 
-    let has_resumed = store.freshness(|freshness| freshness.try_resume(now()));
+    let has_resumed = store.with_freshness(|freshness| freshness.try_resume(now()));
     if !has_resumed {
         return Err(WatchError::OutOfDate.into());
     }

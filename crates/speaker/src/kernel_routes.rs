@@ -131,7 +131,7 @@ impl Aggregates {
 
     /// Sets the aggregates to check. A family in which the rules of this node reject unused addresses needs no discard
     /// route.
-    pub(crate) fn want(&mut self, plan: &BgpPlan, rejects: &BTreeSet<IpFamily>) {
+    pub(crate) fn set_wanted(&mut self, plan: &BgpPlan, rejects: &BTreeSet<IpFamily>) {
         let mut aggregates = plan.aggregates();
         aggregates.retain(|aggregate, _| !rejects.contains(&IpFamily::of(aggregate.addr())));
 

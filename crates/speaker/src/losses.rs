@@ -27,7 +27,7 @@ impl Losses {
     }
 
     /// The unstable nodes. Forgets old losses.
-    pub(crate) fn unstable(&mut self, now: Timestamp) -> BTreeSet<NodeName> {
+    pub(crate) fn refresh_unstable(&mut self, now: Timestamp) -> BTreeSet<NodeName> {
         self.0.values_mut().for_each(|times| times.retain(|at| now.since(*at) < WINDOW));
         self.0.retain(|_, times| !times.is_empty());
         self.0.iter().filter(|(_, times)| times.len() >= LOSSES).map(|(node, _)| node.clone()).collect()
@@ -47,9 +47,9 @@ mod tests {
         {
             losses.add(node.into(), at(second));
         }
-        assert_eq!(losses.unstable(at(309)), ["cable".into()].into());
-        assert_eq!(losses.unstable(at(310)), [].into());
-        losses.unstable(at(330));
+        assert_eq!(losses.refresh_unstable(at(309)), ["cable".into()].into());
+        assert_eq!(losses.refresh_unstable(at(310)), [].into());
+        losses.refresh_unstable(at(330));
         assert!(losses.0.is_empty());
     }
 }

@@ -78,8 +78,8 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
     let mut interfaces = context.layer2.interfaces();
     let lans = Lans::new(interfaces.clone());
     let mut this = Loop { context, lans, lock: Lock::None, answered: BTreeSet::new(), taken_over: BTreeMap::new() };
-    this.input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
-    this.input(Input::Keys(&HelloKey::parse_all(&this.read_state_file(KEYS))));
+    this.handle_input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
+    this.handle_input(Input::Keys(&HelloKey::parse_all(&this.read_state_file(KEYS))));
 
     let mut is_terminated = false;
     loop {
@@ -96,13 +96,15 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
         tokio::select! {
             () = shutdown.cancelled(), if !is_terminated => {
                 is_terminated = true;
-                this.input(Input::Terminate);
+                this.handle_input(Input::Terminate);
             }
-            Some(input) = context.from_worker.recv() => this.input(input),
-            Ok(()) = interfaces.changed() => this.input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update()))),
+            Some(input) = context.from_worker.recv() => this.handle_input(input),
+            Ok(()) = interfaces.changed() => {
+                this.handle_input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
+            }
             Ok(()) = context.hello_keys.changed() => {
                 let keys = context.hello_keys.borrow_and_update().clone().unwrap_or_default();
-                this.input(Input::Keys(&keys));
+                this.handle_input(Input::Keys(&keys));
             }
             change = lock.changed() => this.change_lock(change),
             heard = lans.heard() => this.hear(heard),
@@ -114,7 +116,7 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
 }
 
 impl Loop {
-    fn input(&mut self, input: Input<'_>) {
+    fn handle_input(&mut self, input: Input<'_>) {
         self.context.machine.handle_input(clock::now(), input);
     }
 
@@ -144,7 +146,7 @@ impl Loop {
             Output::Hello(interface, payload, receivers) => {
                 if let Err(error) = self.lans.send(&interface, &payload, &receivers) {
                     debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot send a hello");
-                    self.input(Input::Unsent(&interface));
+                    self.handle_input(Input::Unsent(&interface));
                 }
             }
             Output::Probe(interface, addresses) => self.lans.probe(&interface, &addresses),
@@ -186,7 +188,7 @@ impl Loop {
             (LockChange::Asked(request), Lock::Held(lock)) => {
                 info!("another speaker on this node is taking over");
                 self.lock = Lock::Asked(lock, request);
-                self.input(Input::LockAsked);
+                self.handle_input(Input::LockAsked);
             }
             (LockChange::Asked(_), lock) => self.lock = lock,
         }
@@ -196,16 +198,16 @@ impl Loop {
         let is_handed_over = handed_over.is_some();
         let claims =
             handed_over.unwrap_or_else(|| HandOver::parse(&String::from_utf8_lossy(&self.read_state_file(CLAIMS))));
-        self.input(Input::Adopt { claims: &claims, is_handed_over });
+        self.handle_input(Input::Adopt { claims: &claims, is_handed_over });
     }
 
     fn hear(&mut self, heard: Heard) {
         match heard {
             Heard::Hello { interface, payload } => {
-                self.input(Input::Hello { interface: &interface, payload: &payload })
+                self.handle_input(Input::Hello { interface: &interface, payload: &payload })
             }
             Heard::Host { interface, address, source } => {
-                self.input(Input::Host { interface: &interface, address, source })
+                self.handle_input(Input::Host { interface: &interface, address, source })
             }
         }
     }
@@ -213,11 +215,11 @@ impl Loop {
     fn observe(&mut self, observation: Observation) {
         match observation {
             Observation::ForeignClaim { interface, vip, mac, .. } => {
-                self.input(Input::Claimed { interface: &interface, vip, source: mac });
+                self.handle_input(Input::Claimed { interface: &interface, vip, source: mac });
             }
             Observation::Announced { vip, at } => {
                 if let Some(free_since) = self.taken_over.remove(&vip) {
-                    self.context.metrics.took_over(at.since(free_since));
+                    self.context.metrics.record_failover(at.since(free_since));
                 }
             }
         }
@@ -227,7 +229,7 @@ impl Loop {
     async fn answer(&mut self, wanted: BTreeMap<InterfaceName, BTreeSet<IpAddr>>) {
         if let Err(error) = self.context.layer2.set(wanted.clone()).await {
             warn!({ fields::ERROR } = %error, "cannot answer on some interfaces; trying again");
-            self.input(Input::AnswerFailed);
+            self.handle_input(Input::AnswerFailed);
         }
 
         let before = std::mem::replace(&mut self.answered, wanted.values().flatten().copied().collect());
@@ -244,7 +246,7 @@ impl Loop {
     }
 
     fn report_notice(&mut self, interface: &InterfaceName, notice: Notice) {
-        self.context.metrics.noticed(&notice);
+        self.context.metrics.count_notice(&notice);
         log_notice(interface, &notice);
 
         match notice {
@@ -279,7 +281,7 @@ impl Loop {
                 info!({ fields::IFACE } = %interface, "this node is healthy again")
             }
             Event::KeptSnapshot(is_used) => {
-                self.context.metrics.stale(is_used);
+                self.context.metrics.set_stale(is_used);
                 if is_used {
                     warn!("the API server is not responding; using the snapshot saved on this node");
                 } else {

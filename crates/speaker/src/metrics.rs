@@ -275,15 +275,15 @@ impl SpeakerMetrics {
         this
     }
 
-    pub(crate) fn noticed(&self, notice: &Notice) {
+    pub(crate) fn count_notice(&self, notice: &Notice) {
         *locked(&self.machine.notices).entry(notice.category()).or_default() += 1;
     }
 
-    pub(crate) fn took_over(&self, after: Duration) {
+    pub(crate) fn record_failover(&self, after: Duration) {
         self.machine.failovers.observe(after.as_secs_f64());
     }
 
-    pub(crate) fn stale(&self, is_stale: bool) {
+    pub(crate) fn set_stale(&self, is_stale: bool) {
         self.machine.is_stale.store(is_stale, Ordering::Relaxed);
     }
 

@@ -300,7 +300,7 @@ impl RulesLoop {
             other_proxy: plan.other_proxy,
             refused_tables: self.tables.errors(),
             is_proxy_unsupported: proxy == ProxyMode::Unknown,
-            is_conntrack_too_strict: drains && self.tables.is_strict(),
+            is_conntrack_too_strict: drains && self.tables.is_conntrack_strict(),
             is_blocked_by_firewall: self.tables.is_blocked(),
             vip_with_too_many_nodes: plan.too_many_nodes,
         };

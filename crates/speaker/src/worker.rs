@@ -230,7 +230,7 @@ impl Worker {
         if let Some(decision) = &self.decision
             && !rules.is_pending
         {
-            self.aggregates.want(&decision.step.announcements.bgp, &rules.rejects);
+            self.aggregates.set_wanted(&decision.step.announcements.bgp, &rules.rejects);
         }
     }
 
@@ -265,7 +265,7 @@ impl Worker {
     /// True if the warning has changed.
     fn check_losses(&mut self) -> bool {
         let before = self.unstable.take();
-        let nodes = self.losses.unstable(clock::now());
+        let nodes = self.losses.refresh_unstable(clock::now());
         let since = before.as_ref().map_or_else(clock::wall_time, |(_, since)| *since);
         self.unstable = (!nodes.is_empty()).then_some((nodes, since));
         self.unstable != before
@@ -310,7 +310,7 @@ impl Worker {
     fn write(&mut self) {
         let Some(decision) = &self.decision else {
             self.context.metrics.report(None);
-            self.context.writes.want(Vec::new(), false);
+            self.context.writes.set_wanted(Vec::new(), false);
             return;
         };
 
@@ -325,7 +325,7 @@ impl Worker {
         wanted.extend(self.state_files(decision));
 
         let corrects_drift = decision.kept.is_some();
-        self.context.writes.want(wanted, corrects_drift);
+        self.context.writes.set_wanted(wanted, corrects_drift);
     }
 
     fn speaker_facts(&self, decision: &Decision) -> SpeakerFacts {

@@ -112,7 +112,7 @@ impl Writes {
     /// Begins the writes that are due, and forgets all other targets. `corrects_drift`: also write if the API server
     /// has another status than the last one. Only the content counts, because whoever has the node's token can forge
     /// the field manager.
-    pub(crate) fn want(&mut self, wanted: Vec<(Target, Content)>, corrects_drift: bool) {
+    pub(crate) fn set_wanted(&mut self, wanted: Vec<(Target, Content)>, corrects_drift: bool) {
         let mut before = std::mem::take(&mut self.targets);
         for (target, content) in wanted {
             let mut history = before.remove(&target).unwrap_or_else(|| History::new(&target));
@@ -126,7 +126,7 @@ impl Writes {
         }
     }
 
-    /// Returns when [`Writes::want`] must be called again. Cancel safe.
+    /// Returns when [`Writes::set_wanted`] must be called again. Cancel safe.
     pub(crate) async fn changed(&mut self) {
         let due = self.targets.values().filter_map(|history| history.pace.poll_timeout()).min();
         tokio::select! {

@@ -88,7 +88,7 @@ impl Contact {
                 }
                 Err(error) => {
                     debug!(%error, "the API server connectivity check failed");
-                    locked(&self.reads).failed(now());
+                    locked(&self.reads).record_failure(now());
                     (now() + backoff.failed()).max(throttle.until())
                 }
             };
@@ -99,7 +99,7 @@ impl Contact {
     fn record_answer(&self, revision: Option<ResourceVersion>) {
         let mut reads = locked(&self.reads);
         let restores = reads.restores;
-        if let Some(doubt) = reads.answered(revision, now()) {
+        if let Some(doubt) = reads.record_answer(revision, now()) {
             self.stores.iter().for_each(|store| store.doubt(doubt));
         }
         let is_restored = reads.restores != restores;

@@ -29,12 +29,12 @@ impl Freshness {
     }
 
     /// A list is complete.
-    pub(crate) fn listed(&mut self, now: Timestamp) {
+    pub(crate) fn record_list(&mut self, now: Timestamp) {
         *self = Self { lost_at: None, needs_list: false, listed_at: now };
     }
 
     /// The watch no longer follows changes. A silent connection is noticed up to [`REQUEST_TIMEOUT`] late.
-    pub(crate) fn interrupted(&mut self, now: Timestamp) {
+    pub(crate) fn record_interruption(&mut self, now: Timestamp) {
         self.lost_at.get_or_insert(Timestamp::ZERO + now.since(Timestamp::ZERO + REQUEST_TIMEOUT));
     }
 
@@ -86,12 +86,12 @@ impl Reads {
         Self { answered_at: now, failed_at: now, revision: ResourceVersion(0), restores: 0 }
     }
 
-    pub(crate) fn failed(&mut self, now: Timestamp) {
+    pub(crate) fn record_failure(&mut self, now: Timestamp) {
         self.failed_at = now;
     }
 
     /// The API server has answered. A refusal has no revision.
-    pub(crate) fn answered(&mut self, revision: Option<ResourceVersion>, now: Timestamp) -> Option<Doubt> {
+    pub(crate) fn record_answer(&mut self, revision: Option<ResourceVersion>, now: Timestamp) -> Option<Doubt> {
         let since = self.answered_at;
         let doubt = if revision.is_some_and(|revision| revision < self.revision) {
             self.restores += 1;
@@ -123,32 +123,32 @@ mod tests {
     fn listed(seconds: u64) -> Freshness {
         let mut watch = Freshness::new(at(1));
         assert_eq!(watch.out_of_date_since(at(1)), Some(at(1)), "before the first list");
-        watch.listed(at(seconds));
+        watch.record_list(at(seconds));
         watch
     }
 
     #[test]
     fn only_a_long_interruption_needs_a_list() {
         let mut watch = listed(2);
-        watch.interrupted(at(100));
+        watch.record_interruption(at(100));
         assert!(watch.try_resume(at(105)) && watch.out_of_date_since(at(199)).is_none());
-        watch.interrupted(at(200));
-        watch.interrupted(at(204));
+        watch.record_interruption(at(200));
+        watch.record_interruption(at(204));
         assert_eq!([205, 207].map(|now| watch.out_of_date_since(at(now))), [None, Some(at(196))]);
         assert!(!watch.try_resume(at(207)));
         assert_eq!(watch.out_of_date_since(at(208)), Some(at(196)), "until the list is complete");
-        watch.listed(at(300));
+        watch.record_list(at(300));
         assert!(watch.try_resume(at(300)), "a slow list needs no second one");
     }
 
     #[test]
     fn watches_list_once_after_the_api_server_was_silent() {
         let mut reads = Reads::new(at(100));
-        reads.failed(at(105));
-        assert_eq!(reads.answered(None, at(106)), None, "one failed read");
-        reads.failed(at(130));
+        reads.record_failure(at(105));
+        assert_eq!(reads.record_answer(None, at(106)), None, "one failed read");
+        reads.record_failure(at(130));
         assert_eq!(reads.out_of_date_since(at(130)), Some(at(106)));
-        let doubt = reads.answered(Some(ResourceVersion(7)), at(135)).unwrap();
+        let doubt = reads.record_answer(Some(ResourceVersion(7)), at(135)).unwrap();
         for (listed_at, since) in [(2, Some(at(106))), (132, None)] {
             let mut watch = listed(listed_at);
             watch.doubt(doubt);
@@ -159,10 +159,10 @@ mod tests {
     #[test]
     fn lower_revision_makes_the_objects_out_of_date_at_once() {
         let (mut reads, mut watch) = (Reads::new(at(100)), listed(102));
-        assert_eq!(reads.answered(Some(ResourceVersion(900)), at(100)), None);
-        assert_eq!(reads.answered(None, at(101)), None);
-        watch.doubt(reads.answered(Some(ResourceVersion(300)), at(105)).unwrap());
+        assert_eq!(reads.record_answer(Some(ResourceVersion(900)), at(100)), None);
+        assert_eq!(reads.record_answer(None, at(101)), None);
+        watch.doubt(reads.record_answer(Some(ResourceVersion(300)), at(105)).unwrap());
         assert_eq!((watch.out_of_date_since(at(105)), reads.restores), (Some(at(101)), 1));
-        assert_eq!(reads.answered(Some(ResourceVersion(300)), at(110)), None);
+        assert_eq!(reads.record_answer(Some(ResourceVersion(300)), at(110)), None);
     }
 }

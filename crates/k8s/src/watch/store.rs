@@ -231,7 +231,7 @@ impl<K: Kind> Store<K> {
         contents.version = version;
         contents.has_listed = true;
         contents.watched_since = None;
-        contents.freshness.listed(now());
+        contents.freshness.record_list(now());
         drop(contents);
 
         self.counters.lists.add_one();
@@ -269,13 +269,13 @@ impl<K: Kind> Store<K> {
         self.apply(Reading { key, value: None, issues: Vec::new(), uid: String::new(), of_node: None }, version);
     }
 
-    pub(crate) fn freshness<R>(&self, act: impl FnOnce(&mut Freshness) -> R) -> R {
+    pub(crate) fn with_freshness<R>(&self, act: impl FnOnce(&mut Freshness) -> R) -> R {
         act(&mut self.contents().freshness)
     }
 
     /// Waits until only a new list can make the store current. Cancel-safe.
-    pub(crate) async fn needs_list(&self) {
-        while !self.freshness(|freshness| freshness.needs_list()) {
+    pub(crate) async fn wait_until_list_needed(&self) {
+        while !self.with_freshness(|freshness| freshness.needs_list()) {
             self.doubted.raised().await;
         }
     }
@@ -315,11 +315,11 @@ impl<K: Kind> Store<K> {
 
 impl<K: Kind> Followed for Store<K> {
     fn out_of_date_since(&self, now: Timestamp) -> Option<Timestamp> {
-        self.freshness(|freshness| freshness.out_of_date_since(now))
+        self.with_freshness(|freshness| freshness.out_of_date_since(now))
     }
 
     fn doubt(&self, doubt: Doubt) {
-        self.freshness(|freshness| freshness.doubt(doubt));
+        self.with_freshness(|freshness| freshness.doubt(doubt));
         self.doubted.raise();
     }
 }

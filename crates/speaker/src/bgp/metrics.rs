@@ -22,7 +22,7 @@ pub(crate) struct Sessions {
 type Value = fn(&SessionStatus) -> u64;
 
 impl Sessions {
-    fn each(&self, series: &mut Series<'_>, value: Value) {
+    fn add_per_peer(&self, series: &mut Series<'_>, value: Value) {
         self.status.sessions.iter().for_each(|(peer, session)| series.add(&[peer], value(session)));
     }
 
@@ -32,7 +32,7 @@ impl Sessions {
 
     /// With OpenELB's labels. Several sessions have one address if it is link-local, and Prometheus refuses a series
     /// twice.
-    fn each_address(&self, series: &mut Series<'_>, value: Value) {
+    fn add_per_address(&self, series: &mut Series<'_>, value: Value) {
         let mut seen = BTreeSet::new();
         for session in self.status.sessions.values() {
             let Some(remote) = session.remote else { continue };
@@ -77,19 +77,21 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
         "ironlb_speaker_bgp_session_state",
         &["peer"],
         "State of the session: 0 Idle, 1 Connect, 2 Active, 3 OpenSent, 4 OpenConfirm, 5 Established.",
-        |all, series| all.each(series, state_number),
+        |all, series| all.add_per_peer(series, state_number),
     ),
     Metric::gauge(
         "ironlb_speaker_bgp_session_uptime_seconds",
         &["peer"],
         "Time since the session was established.",
-        |all, series| all.each(series, |one| one.established_at.map_or(0, |at| clock::now().since(at).as_secs())),
+        |all, series| {
+            all.add_per_peer(series, |one| one.established_at.map_or(0, |at| clock::now().since(at).as_secs()))
+        },
     ),
     Metric::counter(
         "ironlb_speaker_bgp_session_flaps_total",
         &["peer"],
         "Number of times the session went down after being established.",
-        |all, series| all.each(series, |one| one.flaps),
+        |all, series| all.add_per_peer(series, |one| one.flaps),
     ),
     Metric::counter(
         "ironlb_speaker_bgp_messages_total",
@@ -130,7 +132,7 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
         &["peer"],
         "Number of routes waiting to be sent.",
         |all, series| {
-            all.each(series, |one| one.pending);
+            all.add_per_peer(series, |one| one.pending);
         },
     ),
     Metric::gauge(
@@ -182,23 +184,23 @@ pub(crate) static OPENELB_BGP_METRICS: &[Metric<Sessions>] = &[
         "session_up",
         &["peerIP", "nodeName"],
         "State of the BGP session as a number. 5 means Established.",
-        |all, series| all.each_address(series, state_number),
+        |all, series| all.add_per_address(series, state_number),
     ),
     Metric::gauge("updates_total", &["peerIP", "nodeName"], "Number of UPDATE messages sent.", |all, series| {
-        all.each_address(series, |one| count(&one.counters.sent, MessageKind::Update));
+        all.add_per_address(series, |one| count(&one.counters.sent, MessageKind::Update));
     }),
     Metric::gauge(
         "announced_prefixes_total",
         &["peerIP", "nodeName"],
         "Number of prefixes advertised to the router.",
-        |all, series| all.each_address(series, |one| one.advertised.values().sum()),
+        |all, series| all.add_per_address(series, |one| one.advertised.values().sum()),
     ),
     Metric::gauge(
         "pending_prefixes_total",
         &["peerIP", "nodeName"],
         "Number of routes waiting to be sent.",
         |all, series| {
-            all.each_address(series, |one| one.pending);
+            all.add_per_address(series, |one| one.pending);
         },
     ),
 ];

@@ -66,7 +66,7 @@ impl Tables {
     fn replace_tables(&mut self, rules: &BTreeMap<IpFamily, Rules>) {
         let mut before = std::mem::take(&mut self.all);
         for feature in Feature::ALL {
-            if feature == Feature::Forward && self.is_strict() {
+            if feature == Feature::Forward && self.is_conntrack_strict() {
                 continue;
             }
             for (family, rules) in rules {
@@ -136,7 +136,7 @@ impl Tables {
     }
 
     /// True if conntrack does not tell the packets of unknown connections from other invalid packets.
-    pub(super) fn is_strict(&self) -> bool {
+    pub(super) fn is_conntrack_strict(&self) -> bool {
         self.sysctls.get("loose").is_some_and(|value| value.trim() == "0")
     }
 
