@@ -82,8 +82,8 @@ impl<'a> Session<'a> {
         let why = match (&bfd.message, bfd.remote_state.as_deref(), &bfd.diagnostic) {
             (Some(message), _, _) => message.clone(),
             (None, Some("AdminDown"), _) => "the router has disabled it".to_owned(),
-            (None, _, Some(diagnostic)) if bfd.downs > Some(0) => format!("it ended: {diagnostic}"),
-            _ => "it was never up".to_owned(),
+            (None, _, Some(diagnostic)) if bfd.downs > Some(0) => format!("it went down: {diagnostic}"),
+            _ => "it has never been up".to_owned(),
         };
         Some(format!("BFD is {}; {why}", bfd.state.as_deref().unwrap_or(UNKNOWN)))
     }
@@ -92,9 +92,7 @@ impl<'a> Session<'a> {
     pub(crate) fn recent_end(self, now: Timestamp) -> Option<String> {
         let session = self.current()?;
         let is_recent = now.as_second() - session.last_end_time.as_ref()?.0.as_second() < RECENT;
-        is_recent.then(|| {
-            format!("the last session ended: {}", session.last_end.as_deref().unwrap_or("the cause is not known"))
-        })
+        is_recent.then(|| format!("the last session ended: {}", session.last_end.as_deref().unwrap_or("unknown cause")))
     }
 
     fn problem(self, now: Timestamp) -> Option<String> {

@@ -20,7 +20,7 @@ pub(crate) struct Kubeconfig {
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
 
-    /// ironlb's namespace, needed only if you lack the permission to search for it. The command always covers the whole
+    /// ironlb's namespace, needed only if you are not allowed to search for it. The command always covers the whole
     /// cluster.
     #[arg(long, short, value_name = "NAMESPACE")]
     namespace: Option<String>,
@@ -39,11 +39,11 @@ pub(crate) struct Connection {
     #[command(flatten)]
     cluster: Kubeconfig,
 
-    /// Answer as if the controller had this class. Defaults to the class of the running controller.
+    /// Assume that the controller uses this class. Defaults to the class of the running controller.
     #[arg(long, hide = true, value_name = "CLASS")]
     load_balancer_class: Option<String>,
 
-    /// Answer as if the controller had this selection. Defaults to the selection of the running controller.
+    /// Assume that the controller uses this selection. Defaults to the selection of the running controller.
     #[arg(long, hide = true, value_enum)]
     service_selection: Option<Selection>,
 }
@@ -108,7 +108,7 @@ impl Connection {
         match (&self.load_balancer_class, self.service_selection) {
             (None, None) => {}
             (Some(_), Some(_)) => "as given on the command line".clone_into(&mut source),
-            _ => source.push_str(", except for the flags of this command"),
+            _ => source.push_str(", with overrides from the command line"),
         }
         Running { settings, source, controller, missing }
     }
@@ -214,7 +214,7 @@ mod tests {
         let running = given.resolve_settings(Ok(Some(controller(&["--load-balancer-class=mine"]))));
         assert_eq!(running.settings.load_balancer_class, "mine");
         assert_eq!(running.settings.service_selection, ServiceSelection::Annotated);
-        assert!(running.source.ends_with("except for the flags of this command"), "{}", running.source);
+        assert!(running.source.ends_with("with overrides from the command line"), "{}", running.source);
     }
 
     #[test]

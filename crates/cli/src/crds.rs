@@ -39,7 +39,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
             let clients = Clients::connect(&Source { kubeconfig: None, context: None }).await?;
             apply_objects(&clients.ordinary, &objects, |name| println!("{name}: applied"))
                 .await
-                .context("cannot apply the objects of the chart's values")?;
+                .context("cannot apply the objects defined in the chart values")?;
         }
     }
     Ok(())

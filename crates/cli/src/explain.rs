@@ -99,7 +99,7 @@ fn nothing_to_explain(id: &ServiceId, snapshot: &Snapshot, missing: &[Missing], 
             return format!("cannot read the Services at {server}: {}", missing.error);
         }
         return format!(
-            "cannot read Service {id}: there is none, or you lack the permission to get services in namespace {} ({})",
+            "cannot read Service {id}: it does not exist, or you are not allowed to get services in namespace {} ({})",
             id.namespace, missing.error
         );
     }

@@ -19,10 +19,10 @@ pub(crate) enum Command {
     /// Check the liveness or readiness of an ironlb process. The exit code is 0 on success.
     #[command(hide = true)]
     Probe {
-        /// The probe: whether the process is alive, or whether it is ready.
+        /// The probe to run: liveness or readiness.
         #[arg(value_enum)]
         endpoint: Endpoint,
-        /// The process's unix socket.
+        /// Path to the Unix socket of the process.
         #[arg(long, default_value = ironlb_telemetry::ADMIN_SOCKET)]
         admin_socket: PathBuf,
     },

@@ -55,11 +55,11 @@ enum Command {
         "command-line.md#explain",
     ))]
     Explain(explain::Args),
-    /// Show whether ironlb works in this cluster, and which Services have no address or no announcement.
+    /// Show whether ironlb works in this cluster, and which Services are pending or not announced.
     #[command(after_help = help_footer(&["status", "status --wait --timeout 2m"], "command-line.md#status"))]
     Status(status::Args),
     /// List problems and how to fix them, and connect to each announced address. The exit code is 1 for an error, and 3
-    /// if a check has no result.
+    /// if a check is inconclusive.
     #[command(after_help = help_footer(&["doctor", "doctor --no-connect -o json"], "command-line.md#doctor"))]
     Doctor(doctor::Args),
     /// List the BGP sessions, one line for each node and peer.

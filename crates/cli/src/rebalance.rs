@@ -62,14 +62,14 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     outcome?;
     removed?;
     if !moves.is_empty() {
-        println!("\nMoved {}.", moves.len());
+        println!("\nMoved {}.", counted(moves.len(), "address"));
     }
     Ok(())
 }
 
 fn print_plan(snapshot: &Snapshot, moves: &[Move]) {
     if moves.is_empty() {
-        println!("Nothing to move: the best nodes answer for about the same number of addresses.");
+        println!("Nothing to move: the addresses are already balanced across the most suitable nodes.");
         return;
     }
 
@@ -94,7 +94,7 @@ async fn remove_annotations(writer: &Writer, snapshot: &Snapshot, moves: &[Move]
         if let Err(why) = result
             && outcome.is_ok()
         {
-            outcome = Err(anyhow!("cannot remove annotation {} of node {node}: {why}", annotation::TAKES));
+            outcome = Err(anyhow!("cannot remove annotation {} from node {node}: {why}", annotation::TAKES));
         }
     }
     outcome
@@ -108,7 +108,7 @@ fn has_unlisted(snapshot: &Snapshot, node: &NodeName) -> bool {
 async fn read_snapshot(client: &Client, running: &Running) -> anyhow::Result<Snapshot> {
     let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::All).await;
     match view.missing.first() {
-        Some(missing) => bail!("you need the permission to {} ({})", missing.part.permission(), missing.error),
+        Some(missing) => bail!("you need permission to {} ({})", missing.part.permission(), missing.error),
         None => Ok(view.snapshot),
     }
 }
@@ -139,7 +139,11 @@ async fn move_addresses(writer: &Writer, client: &Client, running: &Running, mov
         let pending: Vec<&Move> = moves.iter().filter(|found| !has_moved(&snapshot, found)).collect();
         let Some(Move { vip, to, .. }) = pending.first() else { return Ok(()) };
         if tokio::time::Instant::now() > deadline {
-            bail!("{} of {} did not move, such as {vip} to node {to}", pending.len(), counted(moves.len(), "address"));
+            bail!(
+                "{} of {} did not move before the timeout; for example, {vip} has not moved to node {to}",
+                pending.len(),
+                counted(moves.len(), "address")
+            );
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }

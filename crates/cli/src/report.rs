@@ -64,13 +64,13 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
             format!("cannot create {}; specify another --file, or - for standard output", path.display())
         })?;
         eprintln!(
-            "Wrote {}. It has no passwords, but names and addresses: read it before you share it.",
+            "Wrote {}. It contains names and addresses, but no passwords. Review it before you share it.",
             path.display()
         );
     }
 
     if let Some(first) = left_out.first() {
-        eprintln!("The report is not complete; see left-out.txt. The first of {}: {}", left_out.len(), escaped(first));
+        eprintln!("The report is incomplete; see left-out.txt. Error 1 of {}: {}", left_out.len(), escaped(first));
     }
     Ok(())
 }

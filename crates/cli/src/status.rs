@@ -36,7 +36,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Wait until `ironlb doctor` would find no error in the cluster. The exit code is 0 only then.
+    /// Wait until the cluster passes the checks of `ironlb doctor`. Exits with a nonzero code if it does not.
     #[arg(long)]
     wait: bool,
 
@@ -142,7 +142,7 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
             (Tone::good_if(!leader.is_late() && controller.ready >= controller.wanted), describe_leader(leader))
         }
         None if missing.iter().any(|missing| missing.part == Part::Leader) => {
-            (Tone::Warning, "the leader is not known".to_owned())
+            (Tone::Warning, "the leader is unknown".to_owned())
         }
         None => (Tone::Bad, "there is no leader, so no addresses are allocated".to_owned()),
     };
@@ -152,7 +152,7 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
     if !snapshot.openelb.is_empty() {
         lines.push((
             Tone::Bad,
-            format!("it only observes, because OpenELB is still installed: {}", snapshot.openelb.join(", ")),
+            format!("it makes no changes while OpenELB is still installed: {}", snapshot.openelb.join(", ")),
         ));
     }
     lines
@@ -167,11 +167,12 @@ fn other_load_balancers(snapshot: &Snapshot) -> Lines {
 
     for other in &snapshot.other_load_balancers {
         if other.serves_classless {
-            let warning = format!("{other} serves Services without a class, so ironlb gives these no new address");
+            let warning =
+                format!("{other} serves Services without a class, so ironlb allocates no new addresses to them");
             lines.push((Tone::Warning, warning));
             lines.push((Tone::Plain, format!("  Fix: {}", other.product.fix(snapshot.settings.first_class()))));
         } else {
-            lines.push((Tone::Plain, format!("{other} serves only the Services that are meant for it")));
+            lines.push((Tone::Plain, format!("{other} serves only the Services that explicitly select it")));
         }
     }
     lines
@@ -186,11 +187,14 @@ fn describe_leader(leader: &Leader) -> String {
     let lasts = leader.lasts.as_secs();
     if leader.is_expired() {
         format!(
-            "there is no leader, so no addresses are allocated: {holder} renewed its Lease {ago} s ago, \
-             and it lasts {lasts} s"
+            "there is no leader, so no addresses are allocated: {holder} last renewed its Lease {ago} s ago \
+             (lease duration: {lasts} s)"
         )
     } else if leader.is_late() {
-        format!("{holder} holds the Lease, but has not renewed it for {ago} s of {lasts} s (or the clocks are skewed)")
+        format!(
+            "{holder} holds the Lease, but last renewed it {ago} s ago (lease duration: {lasts} s); \
+             it may have stopped, or the clocks are skewed"
+        )
     } else {
         format!("{holder} is the leader, and renewed its Lease {ago} s ago")
     }
@@ -313,7 +317,7 @@ fn eips(snapshot: &Snapshot) -> Lines {
 fn conditions(eip: &Eip) -> String {
     let shown = &eip.status.conditions;
     if shown.is_empty() {
-        return "the controller has not written it yet".to_owned();
+        return "no status from the controller yet".to_owned();
     }
 
     let needs_attention = |condition: &&Condition| match condition.kind.as_str() {
@@ -358,10 +362,10 @@ fn show_services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing]) 
     let Served { all, without_address, not_announced } = Served::of(snapshot, missing);
     let with_address = all - without_address.len();
     let summary =
-        format!("{with_address} of {all} have their address; {} of those are not announced", not_announced.len());
+        format!("{with_address} of {all} have an address; {} of those are not announced", not_announced.len());
     let tone = Tone::good_if(without_address.is_empty() && not_announced.is_empty());
     screen.section("Services that ironlb serves", [(tone, summary)]);
-    screen.section("Services without their address", service_table(&without_address));
+    screen.section("Services waiting for an address", service_table(&without_address));
     screen.section("Services with an address that is not announced", service_table(&not_announced));
 }
 

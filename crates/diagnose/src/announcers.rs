@@ -297,8 +297,8 @@ impl<'a> Announcers<'a> {
         let are_all_off_subnet = reached.iter().all(|(_, node, _)| self.off_subnet.contains(&(vip, node)));
         if are_all_off_subnet && !self.causes.eip(of).is_some_and(|eip| eip.names_network_of(vip)) {
             // No node can see whether clients reach the address.
-            let said = "the interface has no subnet with this address, which is fine if clients or their router look \
-                        for the address on this LAN";
+            let said = "the address is outside the subnets of this interface, which is fine if clients or \
+                        their router look for the address on this LAN";
             return Some(found(ConditionStatus::True, Reason::AddressOutsideSubnet, format!("{answers}; {said}")));
         }
         Some(found(ConditionStatus::True, Reason::Layer2, answers))
@@ -417,23 +417,23 @@ impl<'a> Announcers<'a> {
     fn without_report(&self, vip: IpAddr) -> VipFinding<'a> {
         if let Some(node) = self.truncated_node {
             let message = format!(
-                "not among the vips listed in Speaker {node}, whose list is truncated; see that node's metrics"
+                "not among the addresses listed in Speaker {node}, whose list is truncated; see that node's metrics"
             );
             return found(ConditionStatus::Unknown, Reason::StatusTruncated, message);
         }
         if let Some(node) = self.expired.get(&vip) {
             let message = format!(
-                "no current report has this address, and Speaker {node} has expired: \
+                "no current report lists this address, and Speaker {node} has expired: \
                  its speaker has exited or cannot reach the API server; see the pods of the DaemonSet ironlb-speaker"
             );
             return found(ConditionStatus::Unknown, Reason::SpeakerNotReady, message);
         }
         if self.current.is_empty() {
-            let message = "no speaker reports: check that the pods of the DaemonSet ironlb-speaker run";
+            let message = "no speaker is reporting: check that the pods of the DaemonSet ironlb-speaker are running";
             return found(ConditionStatus::False, Reason::SpeakerNotReady, message.to_owned());
         }
 
-        let message = "no node has reported yet that it announces it";
+        let message = "waiting for a node to announce this address";
         found(ConditionStatus::False, Reason::NotYetAnnounced, message.to_owned())
     }
 }

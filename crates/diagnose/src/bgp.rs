@@ -19,7 +19,7 @@ const EXPIRED: &str =
     "its speaker has exited or cannot reach the API server; if the node should not run a speaker, delete its Speaker";
 
 pub(crate) const NO_CONF: &str = "there is no BgpConf named default with an AS number";
-const NOT_REPORTED: &str = "no node that it selects has reported a session yet";
+const NOT_REPORTED: &str = "no selected node has reported a session yet";
 
 /// A status lists at most this many nodes. Chosen: each write goes to all speakers, and routers commonly use 16 paths.
 const MAX_LISTED: usize = 16;
@@ -232,7 +232,7 @@ pub fn conf_conditions(snapshot: &Snapshot, conf: &BgpConf) -> Vec<Condition> {
 /// Fails unless the nodes have an AS number, and each has its own router ID.
 pub(crate) fn check_identity(snapshot: &Snapshot, own: &LocalBgpConfig) -> Result<(), Found> {
     if !has_as_number(own) {
-        return Err((Reason::BgpNotConfigured, "BGP is off: there is no AS number in spec.as".to_owned()));
+        return Err((Reason::BgpNotConfigured, "BGP is disabled: there is no AS number in spec.as".to_owned()));
     }
     let Some((id, nodes)) = duplicate_router_id(snapshot) else { return Ok(()) };
 

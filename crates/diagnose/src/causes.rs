@@ -164,7 +164,7 @@ impl<'a> Causes<'a> {
         }
 
         let (node, _) = incomplete.iter().find(|(node, _)| self.snapshot.is_alive(node))?;
-        let message = format!("Speaker {} has no room for more reasons; run ironlb explain", node.name);
+        let message = format!("Speaker {} has a truncated list of reasons; run ironlb explain", node.name);
         Some((Reason::NotAnnounced, message))
     }
 

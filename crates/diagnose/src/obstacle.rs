@@ -71,22 +71,23 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NodeNotReady => f.write_str("the node is not Ready, so its last report is ignored"),
-            Self::NoSpeaker => {
-                f.write_str("no speaker of this node has reported: see the pods of the DaemonSet ironlb-speaker")
-            }
+            Self::NoSpeaker => f.write_str(
+                "the speaker on this node has never reported its status: \
+                 check the pods of the DaemonSet ironlb-speaker",
+            ),
             Self::SpeakerNotReady => f.write_str(
                 "the report of this node is ignored: its speaker is starting, has exited, \
                  or cannot reach the API server",
             ),
             Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
-            Self::NoEndpoints => f.write_str("no endpoint can take a connection; check that the pods are ready"),
+            Self::NoEndpoints => f.write_str("no endpoint can accept connections; check that the pods are ready"),
             Self::InterfaceDown(interface) => write!(f, "interface {interface} is down or has no carrier"),
             Self::NotOnSubnet => f.write_str("another node is on the subnet of this address and this one is not"),
             Self::NoLocalEndpoint => f.write_str(
-                "the Service has externalTrafficPolicy Local and no endpoint on this node can take a connection",
+                "the Service has externalTrafficPolicy Local and no endpoint on this node can accept connections",
             ),
             Self::NoBgpPeer => f.write_str(
-                "it has no session with a BgpPeer that may have this address; \
+                "it has no session with a BgpPeer that is allowed to receive this route; \
                  see spec.nodeSelector of the BgpPeers and spec.bgp.peers of the Eip",
             ),
             Self::NoSession(peers) => {
@@ -98,17 +99,17 @@ impl fmt::Display for Obstacle {
             }
             Self::Draining(cause) => write!(f, "this node is drained ({})", cause.category()),
             Self::OthersPreferred => f.write_str(
-                "this node is cordoned, without network or excluded from load balancing, \
+                "this node is cordoned, has no network, or is excluded from load balancing, \
                      and other nodes advertise this address",
             ),
             Self::NodeBooting => f.write_str(
                 "this node has just booted, and other nodes advertise this address; \
                  it waits for the health check of kube-proxy and for speaker.bootDelay",
             ),
-            Self::NotListed => f.write_str(
-                "the Speaker of this node lists only a part of its vips, and this address is not in the list",
-            ),
-            Self::NotYetAnnounced => f.write_str("this node has not reported yet whether it announces the address"),
+            Self::NotListed => {
+                f.write_str("the Speaker of this node has a truncated address list that does not include this address")
+            }
+            Self::NotYetAnnounced => f.write_str("this node has not yet reported whether it announces the address"),
         }
     }
 }

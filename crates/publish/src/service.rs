@@ -180,7 +180,7 @@ fn announcement_event(before: Option<&Condition>, now: &Condition) -> Option<Eve
     }
 }
 
-/// True if the patch only replaces the cause in `ironlb.io/Announced` with "no node has reported yet".
+/// True if the patch only replaces the cause in `ironlb.io/Announced` with "waiting for a node".
 pub(crate) fn only_loses_its_cause(service: &Service, patch: &ServicePatch) -> bool {
     let [ConditionWrite::Set { condition, .. }] = patch.conditions.as_slice() else { return false };
     let shows_cause = service.condition(ANNOUNCED).is_some_and(|shown| shown.status == ConditionStatus::False);

@@ -36,7 +36,7 @@ impl Test {
         match self {
             Self::Off => format!("{untested} {elsewhere}."),
             Self::Inside { place } => {
-                format!("{untested} A test {place} proves nothing. {elsewhere}, or send a request from there.")
+                format!("{untested} A test {place} would bypass that path. {elsewhere}, or send a request from there.")
             }
             Self::Done { tried: 0, .. } => {
                 "No connection was tested, because no announced address with a TCP port was found.".to_owned()
@@ -47,7 +47,7 @@ impl Test {
                     text += &format!(" Not tested: {} without a TCP port.", counted(*without_tcp, "address"));
                 }
                 if *over_limit > 0 {
-                    text += &format!(" Not tested: {} over the limit of the test.", counted(*over_limit, "port"));
+                    text += &format!(" Not tested: {} beyond the test limit.", counted(*over_limit, "port"));
                 }
                 text
             }
@@ -165,7 +165,7 @@ impl Findings {
             sentences.push(format!("Found {}.", counted(errors, "error")));
         }
         if self.count(Severity::Unknown) > 0 {
-            sentences.push("Some checks have no result.".to_owned());
+            sentences.push("Some checks were inconclusive.".to_owned());
         }
         if warnings > 0 {
             let place = if lowest == Severity::Warning { "above" } else { "in ironlb doctor" };
@@ -208,6 +208,6 @@ fn show_cases(screen: &mut Screen, cases: &Cases) {
 
     let others: usize = cases.iter().skip(MAX_NAMED).map(|(_, objects)| objects.len()).sum();
     if others > 0 {
-        screen.line(Tone::Plain, &format!("  and {others} more; -o json lists all"));
+        screen.line(Tone::Plain, &format!("  and {others} more; use -o json to list them all"));
     }
 }

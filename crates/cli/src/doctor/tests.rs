@@ -315,7 +315,7 @@ fn the_newest_error_of_a_session_chooses_its_hint() {
         ("BadPeerAs", "spec.conf.peerAs"),
         ("BadRouterId", "spec.routerId"),
         ("ConnectionRefused", "start BGP"),
-        ("HoldTimerExpired", "logs and load"),
+        ("HoldTimerExpired", "router's load"),
         ("SpeakerExited", "next speaker pod"),
     ] {
         let session =
@@ -517,7 +517,7 @@ fn cause_is_named_if_the_objects_have_it() {
     assert!(text(&refused).contains("policy freeze"));
 
     let expired = json!({"status": {"ready": false, "expiredTime": "2026-01-02T03:04:05Z"}});
-    assert!(text(&facts(&json!({"Speaker n1": expired}))).contains("other speakers hear it"));
+    assert!(text(&facts(&json!({"Speaker n1": expired}))).contains("still receive its hellos"));
     assert!(text(&facts(&json!({"Speaker n1": expired, "Speaker n2": expired}))).contains("its report has expired"));
 
     let ended = |at: &str| {

@@ -11,7 +11,7 @@ use crate::explain::{Page, words};
 pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     let mut steps = Vec::new();
     for missing in page.missing.iter().filter(|missing| missing.is_forbidden) {
-        steps.push(format!("for the full output, ask for the permission to {}", missing.part.permission()));
+        steps.push(format!("for the full output, ask for permission to {}", missing.part.permission()));
     }
 
     if let Err(why) = page.explanation.verdict.ours {
@@ -49,7 +49,7 @@ fn opt_in_advice(why: NotOurs, page: &Page<'_>) -> Option<String> {
         NotOurs::NotLoadBalancer => "to have it served, set its spec.type to LoadBalancer".to_owned(),
         NotOurs::OtherClass => format!(
             "to have it served by ironlb, add its class to the chart value loadBalancerClass, \
-             or create it again with the class {}",
+             or recreate it with the class {}",
             page.running.settings.first_class()
         ),
         NotOurs::OtherAnnotation => format!("to have it served by ironlb: {annotate}"),
@@ -82,7 +82,7 @@ fn controller_advice(page: &Page<'_>) -> Option<String> {
     if page.is_decided() && page.explanation.verdict.vips.iter().any(|vip| vip.is_new) {
         return Some(format!(
             "wait a moment: the address is being written; \
-             if it stays like this, see the Events of the Service, and the logs of Deployment {deployment}"
+             if this persists, check the Events of the Service and the logs of Deployment {deployment}"
         ));
     }
     None

@@ -387,7 +387,7 @@ fn the_error_for_a_missing_service_names_similar_services() {
     let missing =
         |is_forbidden| Missing { part: Part::Services, error: "why".to_owned(), is_forbidden, is_not_found: false };
     let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(true)], "https://localhost");
-    assert!(message.contains("lack the permission to get services in namespace shop"), "{message}");
+    assert!(message.contains("not allowed to get services in namespace shop"), "{message}");
     let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(false)], "https://localhost");
     assert_eq!(message, "cannot read the Services at https://localhost: why");
 }

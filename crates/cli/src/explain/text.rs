@@ -96,14 +96,14 @@ fn vip(report: &VipReport) -> String {
         text.push_str(&format!(", shared with Service {}", words::list(&report.others)));
     }
     if let Some(conflict) = &report.conflict {
-        text.push_str(&format!(", claimed by another host as well: {}, heard by node {}", conflict.mac, conflict.node));
+        text.push_str(&format!(", also claimed by another host: {}, detected by node {}", conflict.mac, conflict.node));
     }
     text
 }
 
 fn announced(page: &Page<'_>) -> Vec<String> {
     if !page.knows_speakers() {
-        return vec!["not known: the reports of the speakers cannot be read".to_owned(), endpoints(page)];
+        return vec!["unknown: cannot read the speakers' reports".to_owned(), endpoints(page)];
     }
 
     let mut lines = Vec::new();
@@ -189,7 +189,7 @@ fn limit_nodes(mut lines: impl ExactSizeIterator<Item = String>, begins: &str) -
 
 fn endpoints(page: &Page<'_>) -> String {
     if page.lacks(Part::Endpoints) {
-        return "endpoints: not known".to_owned();
+        return "endpoints: unknown".to_owned();
     }
     let none = Endpoints::default();
     let all = page.explanation.endpoints.as_deref().unwrap_or(&none);

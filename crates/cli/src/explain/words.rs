@@ -34,7 +34,7 @@ fn ours(rule: SelectionRule, service: &Service) -> String {
         }
         SelectionRule::Annotation => format!("annotation {} is {}", annotation::OPT_IN, annotation::OPT_IN_IRONLB),
         SelectionRule::Selection | SelectionRule::Type => {
-            "it names no class and no other load balancer, and --service-selection is all".to_owned()
+            "it specifies neither a class nor another load balancer, and --service-selection is all".to_owned()
         }
     }
 }
@@ -51,7 +51,7 @@ fn not_ours(why: NotOurs, service: &Service, settings: &Settings) -> String {
             format!("annotation {} has a value other than {}", annotation::OPT_IN, annotation::OPT_IN_IRONLB)
         }
         NotOurs::NotAnnotated => format!(
-            "it names no class, has no annotation {}, and --service-selection is {}",
+            "it has no class and no annotation {}, and --service-selection is {}",
             annotation::OPT_IN,
             selection(settings.service_selection)
         ),
@@ -71,7 +71,7 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
     let source = service.request_source.map(|source| source.to_string()).unwrap_or_default();
     let mut lines = Vec::new();
     lines.push(match (&service.requested_unreadable, service.requested.as_slice()) {
-        (Some(text), _) => format!("{text:?}, which cannot be read ({source})"),
+        (Some(text), _) => format!("{text:?}, which is invalid ({source})"),
         (None, []) if service.request_source.is_some() => format!("any address ({source} is empty)"),
         (None, []) => {
             format!("any address (neither annotation {} nor spec.loadBalancerIP)", annotation::ADDRESSES)
@@ -135,9 +135,9 @@ pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
             }
         }
         Sought::Requested(address) if is_refused => {
-            format!("{family}: it requests {address} and does not get it: {refused}")
+            format!("{family}: its request for {address} is refused: {refused}")
         }
-        Sought::Requested(address) => format!("{family}: it requests {address} and gets it"),
+        Sought::Requested(address) => format!("{family}: its request for {address} is granted"),
         Sought::Remembered(address) if is_refused => {
             format!("{family}: it waits for {address}, which it held before its status was lost: {refused}")
         }
@@ -146,11 +146,11 @@ pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
         }
         Sought::Reserved(address) => format!("{family}: it gets {address}, which is reserved for it"),
         Sought::Shared(address) => {
-            format!("{family}: it gets {address}, which a Service with the same sharing key has")
+            format!("{family}: it gets {address}, shared with a Service that has the same sharing key")
         }
         Sought::Any => match &search.outcome {
             Some(Ok(address)) => format!("{family}: it gets {address}"),
-            _ => format!("{family}: it gets none: {refused}"),
+            _ => format!("{family}: it gets no address: {refused}"),
         },
     }
 }
@@ -178,11 +178,11 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch, service: &Serv
     match &report.finding {
         EipFinding::Holds(addresses) => format!("the Service has {} from it", list(addresses)),
         EipFinding::Gives(address) if search.sought == Sought::Any => {
-            format!("gives {address}, its lowest free address")
+            format!("allocates {address}, its lowest free address")
         }
-        EipFinding::Gives(address) => format!("gives {address}"),
+        EipFinding::Gives(address) => format!("allocates {address}"),
         EipFinding::Refused(reason) => with_names(reason, service),
-        EipFinding::AfterGiver => "not tried: an earlier Eip gives an address".to_owned(),
+        EipFinding::AfterGiver => "not tried: an earlier Eip provides an address".to_owned(),
         EipFinding::AfterOffer(offer) => {
             let those = match offer {
                 Offer::Named => "the Eips that the Service names",
@@ -191,7 +191,7 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch, service: &Serv
                 Offer::Protocol => "Eips of the requested protocol",
                 Offer::Open => "Eips that are not bound",
             };
-            format!("not tried: {those} can serve it, and then only those are tried")
+            format!("not tried: {those} can serve it and take precedence")
         }
         EipFinding::WithoutRequest => "not tried: the requested address is not in it".to_owned(),
         EipFinding::RequestIsIn(other) => {
@@ -204,7 +204,7 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch, service: &Serv
 
 fn not_offered(why: NotOffered, report: &EipReport) -> String {
     match why {
-        NotOffered::OthersNamed => "the Service names others".to_owned(),
+        NotOffered::OthersNamed => "the Service requests other Eips".to_owned(),
         NotOffered::OnRequestOnly => {
             "its spec.autoAssign is false, so it serves only Services that request it".to_owned()
         }

@@ -49,7 +49,7 @@ pub(super) fn files(paths: &[PathBuf], notes: &Notes) -> anyhow::Result<Vec<File
             if entry.is_file() && [".yaml", ".yml", ".json", "kustomization"].iter().any(|end| name.ends_with(end)) {
                 files.push(file(&entry)?);
             } else {
-                let text = "skipped, because -f reads only the YAML and JSON files of a directory, and no subdirectory";
+                let text = "skipped, because -f reads only YAML and JSON files and ignores subdirectories";
                 notes.add(Level::Loss, None, format!("{}: {text}", entry.display()));
             }
         }
@@ -139,7 +139,7 @@ fn namespace_of(objects: &[Value], speakers: &[Value]) -> anyhow::Result<String>
     match Vec::from_iter(configured).as_slice() {
         [only] => Ok(only.clone()),
         all if all.is_empty() || is_usual => Ok(USUAL_NAMESPACE.to_owned()),
-        all => bail!("the namespaces {} have objects of MetalLB: choose one with --namespace", all.join(", ")),
+        all => bail!("the namespaces {} contain MetalLB objects: choose one with --namespace", all.join(", ")),
     }
 }
 
@@ -152,7 +152,7 @@ async fn list(client: &Client, kind: &str, path: &str) -> anyhow::Result<Option<
             Ok(Some(objects))
         }
         Err(WatchError::NoSuchKind) => Ok(None),
-        Err(error) => bail!("cannot list the objects of kind {kind}: {error}"),
+        Err(error) => bail!("cannot list {kind} objects: {error}"),
     }
 }
 

@@ -64,10 +64,13 @@ fn the_age_of_the_lease_decides_whether_its_holder_leads() {
     for (ago, says) in [
         (None, "; abc is the leader\n"),
         (Some(3), "; abc is the leader, and renewed its Lease 3 s ago\n"),
-        (Some(16), "; abc holds the Lease, but has not renewed it for 16 s of 15 s (or the clocks are skewed)\n"),
+        (
+            Some(16),
+            "; abc holds the Lease, but last renewed it 16 s ago (lease duration: 15 s); it may have stopped, or the clocks are skewed\n",
+        ),
         (
             Some(900),
-            "; there is no leader, so no addresses are allocated: abc renewed its Lease 900 s ago, and it lasts 15 s\n",
+            "; there is no leader, so no addresses are allocated: abc last renewed its Lease 900 s ago (lease duration: 15 s)\n",
         ),
     ] {
         assert!(shown(ago).ends_with(says), "{}", shown(ago));
@@ -153,7 +156,7 @@ fn long_lists_are_cut_and_counted() {
         with_service(&mut cluster, &format!("s{n:02}"), "10.9.9.9", false);
     }
     let text = render(&cluster, &running(1), None, &[]).to_string();
-    assert!(text.contains("0 of 27 have their address") && text.contains("  and 7 more\n"), "{text}");
+    assert!(text.contains("0 of 27 have an address") && text.contains("  and 7 more\n"), "{text}");
     assert!(text.contains("1 of 2 replicas ready; there is no leader, so no addresses are allocated"), "{text}");
 }
 
@@ -163,7 +166,7 @@ fn parts_that_may_not_be_read_are_left_out() {
         |part| Missing { part, error: "refused (403): no".to_owned(), is_forbidden: true, is_not_found: false };
     let all = [Part::Services, Part::Eips, Part::Speakers, Part::Leader].map(missing);
     let text = render(&Snapshot::default(), &running(2), None, &all).to_string();
-    assert!(text.contains("the leader is not known"), "{text}");
+    assert!(text.contains("the leader is unknown"), "{text}");
     assert!(["Speakers\n", "Eips\n", "Services that"].iter().all(|heading| !text.contains(heading)), "{text}");
     assert!(text.contains("you do not have permission to list services in all namespaces"), "{text}");
     let absent = Running { controller: None, ..running(0) };

@@ -105,7 +105,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
             |site| in_both(site, true, false),
             false,
             "NotYetAnnounced",
-            "answers on eth1; BGP: no node has reported yet",
+            "answers on eth1; BGP: waiting for a node",
         ),
         (
             "session down",
@@ -147,7 +147,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
             |site| reported(site, false, false, &["BgpSessionDown"]),
             false,
             "BgpSessionDown",
-            "Layer 2: no node has reported yet",
+            "Layer 2: waiting for a node",
         ),
         (
             "no endpoints",

@@ -14,13 +14,13 @@ fn likely_fix(error: SessionError) -> Option<&'static str> {
     Some(match error {
         SessionError::SpeakerExited => "wait for the next speaker pod on this node",
         SessionError::BadPeerAs => {
-            "set spec.conf.peerAs to the AS number of the router, and let the router expect that of the BgpConf"
+            "set spec.conf.peerAs to the AS number of the router, and the router's remote AS to that of the BgpConf"
         }
         SessionError::BadRouterId => {
             "give each node and the router its own router ID: remove spec.routerId from the BgpConf"
         }
         SessionError::ConnectionRefused => "start BGP on the router, and check the address and the port in the BgpPeer",
-        SessionError::HoldTimerExpired => "check the network between node and router, and the load of the router",
+        SessionError::HoldTimerExpired => "check the network between the node and the router, and the router's load",
         SessionError::Other => return None,
     })
 }
@@ -107,7 +107,7 @@ fn check_session(
         let message = match likely_fix(session.error) {
             Some(fix) => format!("{why}; {fix}"),
             None if peering.is_some_and(|peering| needs_multihop(snapshot, report, peering)) => format!(
-                "{why}; the router is in no subnet of this node, so set spec.ebgpMultihop in the BgpPeer, \
+                "{why}; the router is not directly connected to this node, so set spec.ebgpMultihop in the BgpPeer, \
                  and multihop on the router"
             ),
             None => why.clone(),
@@ -126,8 +126,8 @@ fn check_session(
         peering.is_some_and(|peering| (1..=SHORT_HOLD_SECONDS).contains(&peering.timers.hold_time.as_secs()));
     if !session.has_bfd && !has_short_hold_time {
         let cost = peering.map(|peering| match peering.timers.hold_time.as_secs() {
-            0 => "the hold time is 0, so it never ends".to_owned(),
-            seconds => format!("up to {seconds} s, and with BFD less than a second"),
+            0 => "the hold time is 0, so the session never times out".to_owned(),
+            seconds => format!("up to {seconds} s, compared with less than a second with BFD"),
         });
         found.add(Reason::BfdDisabled, object, cost.unwrap_or_default());
     }

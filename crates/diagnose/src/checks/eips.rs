@@ -15,7 +15,7 @@ use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     if snapshot.eips.is_empty() && ironlb.has(&[Part::Eips]) {
-        found.add(Reason::NoEip, "Eips", "there is none");
+        found.add(Reason::NoEip, "Eips", "none found");
     }
 
     let lans = node_subnets(snapshot);
@@ -90,7 +90,7 @@ fn missing_gateway(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
             if let Some(other) = other_default_interface(report, interface, *vip) {
                 return Some(format!(
                     "node {} has {vip} on {name} and its default route on {}; \
-                     if clients are behind a router on {name}, put that router into spec.gateways",
+                     if clients are behind a router on {name}, add that router to spec.gateways",
                     report.node, other.name
                 ));
             }
@@ -148,7 +148,7 @@ fn check_placement(eip: &Eip, lans: &BTreeMap<Prefix, SubnetUse>, found: &mut Fi
         let needs_subnet = eip.in_layer2() && !eip.in_bgp() && !eip.names_network_of(range.first());
         if needs_subnet && (lan_of_first.is_none() || lan_of_last.is_none()) {
             let subnets = suggested_subnets(lans, range.family());
-            let message = format!("no subnet of a node has all of {range}; the nodes are in {subnets}");
+            let message = format!("no node subnet contains all of {range}; the nodes are in {subnets}");
             return found.add(Reason::AddressOutsideSubnet, object(eip), message);
         }
     }

@@ -113,11 +113,11 @@ fn check_speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Fin
         let mut message = format!("nodes with a pod: {} of {}", set.scheduled, set.wanted);
         if level.is_none() {
             // The cluster may have a default level.
-            message += &format!("; if its Events name PodSecurity, label the namespace with {ENFORCE}=privileged");
+            message += &format!("; if its Events mention PodSecurity, label the namespace with {ENFORCE}=privileged");
         }
         message
     } else if set.updated < set.wanted {
-        format!("an upgrade is not finished; nodes with the new pod: {} of {}", set.updated, set.wanted)
+        format!("the rollout is incomplete; nodes with the new pod: {} of {}", set.updated, set.wanted)
     } else {
         return;
     };

@@ -45,7 +45,7 @@ fn check_lan_members(snapshot: &Snapshot, report: &SpeakerReport, found: &mut Fi
     for (interface, lan) in &report.lans {
         let unheard: Vec<_> = lan.missing.iter().filter(|other| snapshot.has_speaker(other)).collect();
         if !unheard.is_empty() {
-            let message = format!("it does not hear {} on {interface}", named(unheard.iter()));
+            let message = format!("it receives no hellos from {} on {interface}", named(unheard.iter()));
             found.add(Reason::SpeakerNotHeard, object(&report.node), message);
         }
     }
@@ -75,7 +75,7 @@ fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &Spea
 
     if details.is_receiving && (is_cordoned || details.drain.is_some()) {
         let message =
-            "it still serves open connections; wait until kubectl get speakers shows false in the column FORWARDED";
+            "it still serves open connections; wait until kubectl get speakers shows false in the FORWARDED column";
         found.add(Reason::RebootNotSafe, node, message);
     }
 }
@@ -90,7 +90,7 @@ fn check_missing_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mu
         let (reason, message) = match ironlb.speakers.get(name) {
             None if has_all_pods && !has_pod => (Reason::NodeExcluded, not_selected),
             Some(speaker) if speaker.has_expired && is_heard(snapshot, name) => {
-                (Reason::ApiServerUnreachable, "its report has expired, but other speakers hear it")
+                (Reason::ApiServerUnreachable, "its report has expired, but other speakers still receive its hellos")
             }
             _ if !node.ready => (Reason::NodeNotReady, "the node is not Ready"),
             _ if !has_pod => (Reason::SpeakerNotReady, if has_all_pods { not_selected } else { "it has no pod" }),

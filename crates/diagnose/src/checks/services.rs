@@ -35,7 +35,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
                 found.add(
                     Reason::AddressOutsideSubnet,
                     &object,
-                    "the owner's interface has no subnet with the address",
+                    "the address is outside the subnets of the owner's interface",
                 );
             }
             Some(announced) => found.add_condition(&object, &announced),
@@ -90,7 +90,10 @@ fn symptom(service: &Service, pools: &Pools<'_>, reachable: &BTreeSet<IpAddr>) -
     }
     for address in service.addresses().filter(|address| !reachable.contains(address)) {
         if let Some(eip) = pools.spanning(address) {
-            return Some(format!("it shows {address} of Eip {}, which ironlb does not announce", pools.eip(eip).name));
+            return Some(format!(
+                "its status lists {address} of Eip {}, which ironlb does not announce",
+                pools.eip(eip).name
+            ));
         }
     }
     None
@@ -119,7 +122,7 @@ fn blocked_deletion(service: &Service, ironlb: &Installation) -> Option<String> 
     let namespace = &service.id.namespace;
     let name = &service.id.name;
     Some(format!(
-        "it waits for {}; `kubectl -n {namespace} patch service {name} --patch '{patch}'`",
+        "deletion is blocked by {}; `kubectl -n {namespace} patch service {name} --patch '{patch}'`",
         named(finalizers.iter())
     ))
 }

@@ -47,7 +47,7 @@ impl Failure<'_> {
         }
         (
             Reason::ServiceUnreachable,
-            "probably no process listens on the targetPort, or else a firewall rejects the port".to_owned(),
+            "most likely nothing is listening on the targetPort, or a firewall rejects the port".to_owned(),
         )
     }
 
@@ -57,7 +57,7 @@ impl Failure<'_> {
             return format!(
                 "the router is probably a stateful firewall, and does not see the replies, \
                  because this machine is in the nodes' subnet; first turn off ICMP redirects on the router, \
-                 then put it into spec.gateways of the Eip ({CLIENTS_BESIDE_NODES})"
+                 then add the router to spec.gateways of the Eip ({CLIENTS_BESIDE_NODES})"
             );
         }
         if let Some(cause) = self.redirect_past_gateway() {
@@ -151,7 +151,8 @@ impl Failure<'_> {
             && !self.eip().is_some_and(|eip| eip.names_network_of(self.vip()))
         {
             return Some(format!(
-                "the address is in no subnet of {} on node {}, so correct the Eip or add routes ({SECOND_NETWORK})",
+                "the address is outside the subnets of {} on node {}, \
+                 so correct the Eip or add routes ({SECOND_NETWORK})",
                 interface.name, report.node
             ));
         }

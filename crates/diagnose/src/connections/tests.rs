@@ -99,7 +99,7 @@ fn cause_fits_the_protocol_and_the_evidence() {
         (&vlan, FAR, SILENT, Works, AddressUnreachable, "default route on eth1"),
         (&vlan, FAR, Stalled, Works, AddressUnreachable, "default route on eth1"),
         (&vlan, ON_LINK, SILENT, Works, AddressUnreachable, "Wi-Fi"),
-        (&outside, BESIDE_NODE, SILENT, Works, AddressUnreachable, "no subnet"),
+        (&outside, BESIDE_NODE, SILENT, Works, AddressUnreachable, "outside the subnets"),
         (&bgp, BESIDE_NODE, Stalled, Works, AddressUnreachable, "first turn off ICMP redirects"),
         (&with_gateway, BESIDE_NODE, SILENT, Works, AddressUnreachable, "turn off ICMP redirects"),
         (&with_gateway, FAR, SILENT, Works, AddressUnreachable, "BGP route"),

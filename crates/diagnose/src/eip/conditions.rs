@@ -110,7 +110,7 @@ fn held_against_reservation(held: &BTreeSet<(IpAddr, &ServiceId)>) -> Option<Str
 fn empty_preference(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
     let index = preferred_nodes(snapshot, eip).iter().position(Vec::is_empty)?;
     Some(format!(
-        "spec.layer2.preferredNodeSelectors[{index}] adds no node that may announce; correct it, or label a node"
+        "spec.layer2.preferredNodeSelectors[{index}] matches no additional eligible node; correct it, or label a node"
     ))
 }
 
@@ -154,8 +154,8 @@ fn wide_aggregates(eip: &Eip) -> Option<String> {
         let aggregate = eip.aggregate_beyond(family)?;
         Some(format!(
             "{field}: {aggregate} is not advertised, because it has addresses that are not in spec.address. \
-             The addresses in it have routes of their own. Set a greater length, \
-             or put the whole of {aggregate} into spec.address"
+             Its addresses are advertised individually. Use a longer prefix, \
+             or add all of {aggregate} to spec.address"
         ))
     });
     let wide: Vec<String> = wide.collect();
@@ -172,7 +172,7 @@ fn exhausted(pool: &Pool, capacities: &[Capacity]) -> Condition {
     }
 
     let text = if full.is_empty() { "it has no address to allocate".to_owned() } else { full.join("; ") };
-    let message = format!("{text}; enlarge spec.address, or add an Eip for the pending Services");
+    let message = format!("{text}; expand spec.address, or add an Eip for the pending Services");
     condition(kind, ConditionStatus::True, Reason::EipExhausted.name(), message)
 }
 
@@ -197,7 +197,9 @@ fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &Address
     text.push_str(": give that host another address, or exclude the address from this Eip; ");
     text.push_str("a Service that has the address keeps it until you run the command in its condition, and ");
     text.push_str(match detection {
-        ConflictDetection::Enforce => "no other Service gets it until no node has heard the host for a while",
+        ConflictDetection::Enforce => {
+            "it is not allocated to another Service until the host has been silent for a while"
+        }
         ConflictDetection::Warn | ConflictDetection::Disabled => {
             "ironlb allocates the address anyway (spec.layer2.conflictDetection)"
         }

@@ -30,7 +30,7 @@ pub(super) fn readiness(
     index: EipIndex,
     issues: &[Condition],
 ) -> Result<String, Found> {
-    const NO_NEW_ADDRESS: &str = "it allocates no new addresses; Services keep the addresses that they have";
+    const NO_NEW_ADDRESS: &str = "it allocates no new addresses; Services keep their existing addresses";
     let eip = pools.eip(index);
     check_fields(issues)?;
     if eip.span.is_empty() {
@@ -75,7 +75,7 @@ fn unavailable(pools: &AllocatablePools<'_>, index: EipIndex) -> Option<String> 
     let first = in_use.first()?;
     let by = pools.user(first)?;
     let more = if in_use.size() > 1 { format!(" and {} more", in_use.size() - 1) } else { String::new() };
-    Some(format!("; no Service gets {first} ({by}){more}"))
+    Some(format!("; cannot allocate {first} ({by}){more}"))
 }
 
 fn check_nodes(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
@@ -94,9 +94,9 @@ pub(crate) fn check_peers(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     let message = if eip.routes.peers.is_some() {
         "spec.bgp.peers names no valid BgpPeer"
     } else if eip.in_layer2() {
-        "it has spec.bgp.enabled, and no BgpPeer gets its routes; create one"
+        "spec.bgp.enabled is set, but no BgpPeer receives its routes; create one"
     } else {
-        "it has the protocol bgp, and no BgpPeer gets its routes; create one, or set spec.protocol: layer2"
+        "its protocol is bgp, but no BgpPeer receives its routes; create one, or set spec.protocol: layer2"
     };
     Err((Reason::NoBgpPeer, message.to_owned()))
 }
@@ -118,7 +118,7 @@ fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if peerings.is_empty() {
         return Err((
             Reason::NoBgpPeer,
-            "no BgpPeer selects one of its nodes; compare their spec.nodeSelector".to_owned(),
+            "no BgpPeer selects any of its nodes; compare their spec.nodeSelector".to_owned(),
         ));
     }
 
@@ -127,7 +127,7 @@ fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if !eip.in_layer2() && !families.any(|family| eip.span.size_of(*family) > 0) {
         return Err((
             Reason::AddressFamilyNotEnabled,
-            "no BgpPeer has its IP family; list it in spec.afiSafis of one".to_owned(),
+            "no BgpPeer enables its IP family; add the family to spec.afiSafis of a BgpPeer".to_owned(),
         ));
     }
     Ok(())

@@ -363,7 +363,7 @@ fn eip_shows_how_many_addresses_it_gives_out() {
     let message = |kind: &str| shown.conditions.iter().find(|c| c.kind == kind).unwrap().message.clone();
     assert!(message("EipExhausted").starts_with("1 of 1 IPv4 address in use"), "{}", message("EipExhausted"));
     let left_out =
-        "no Service gets 192.168.0.0 (the first or last address of subnet 192.168.0.0/24 on node n1) and 2 more";
+        "cannot allocate 192.168.0.0 (the first or last address of subnet 192.168.0.0/24 on node n1) and 2 more";
     assert!(message("Ready").ends_with(left_out), "{}", message("Ready"));
 }
 
@@ -400,7 +400,7 @@ fn conflict_names_the_address_and_the_host() {
     let head = "10.0.0.1 is claimed by 02:00:00:00:00:ee: give that host";
     assert!(
         said.starts_with(head)
-            && said.contains("no other Service gets it until no node has heard the host for a while"),
+            && said.contains("it is not allocated to another Service until the host has been silent for a while"),
         "{said}"
     );
     let said = message(with(Warn), &["10.0.0.1"]).unwrap();

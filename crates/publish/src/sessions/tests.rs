@@ -55,7 +55,7 @@ fn said(status: ConditionStatus, reason: &str, message: &str) -> (ConditionStatu
 #[test]
 fn condition_counts_established_sessions_and_names_the_others() {
     for (sessions, want) in [
-        (&[][..], said(ConditionStatus::False, "NoBgpPeer", "no node that it selects has reported a session yet")),
+        (&[][..], said(ConditionStatus::False, "NoBgpPeer", "no selected node has reported a session yet")),
         (&[("n1", Ok(())), ("n2", Ok(()))], said(ConditionStatus::True, "Established", "established on 2 of 2 nodes")),
         (
             &[("n1", Ok(())), ("n2", Err("refused"))],

@@ -61,7 +61,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         ],
     )?;
     let waits = plugin.call(&["explain", "svc/waits", "--namespace", namespace]).await?;
-    contains(&waits, &["it gets none: NoFreeAddress", &format!("1 of 1 in use in Eip {pool}"), "named", "1/1"])?;
+    contains(&waits, &["it gets no address: NoFreeAddress", &format!("1 of 1 in use in Eip {pool}"), "named", "1/1"])?;
     let others = plugin.explain(&[&format!("{namespace}/others")]).await?;
     contains(&others, &["no: its spec.loadBalancerClass is example.com/other, and ironlb serves ironlb.io/ironlb"])?;
 

@@ -101,7 +101,7 @@ async fn check_finds_mistakes(guide: &Guide<'_>) -> Result<()> {
     };
     let scale = "kubectl -n metallb-system scale deployment metallb-controller --replicas=";
     guide.run(&format!("{scale}1")).await?;
-    fails_with("MetalLB's controller still runs").await?;
+    fails_with("MetalLB's controller is still running").await?;
     guide.run(&format!("{scale}0")).await?;
 
     let peer = json!({

@@ -44,7 +44,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let left = format!("{}=192.0.2.1", ironlb_api::names::annotation::TAKES);
     cluster.site.kubectl(&["annotate", "node", last.name(), &left]).await?;
     let moved = plugin.call(&["rebalance", "--yes"]).await?;
-    ensure!(moved.contains("Moved 2."), "{moved}");
+    ensure!(moved.contains("Moved 2 addresses."), "{moved}");
     ensure!(owners(cluster, &vips).await?.len() == 3, "a node owns two addresses after:\n{moved}");
     let again = plugin.call(&["rebalance", "--yes"]).await?;
     ensure!(again.starts_with("Nothing to move"), "{again}");
