@@ -145,7 +145,7 @@ fn project<'a>(
         used.truncate(listed);
         let message = format!(
             "status.used lists the first {} of {} in use; the counters are exact",
-            used.len(),
+            holdings(&used).count(),
             counted(addresses.len(), "address")
         );
         add_problem(&mut conditions, Reason::StatusTruncated, message);

@@ -258,6 +258,20 @@ fn too_long_list_is_cut_and_counters_stay_exact() {
 }
 
 #[test]
+fn message_about_a_cut_list_counts_a_shared_address_once() {
+    let mut services = vec![service("n/sharing").holds(&["10.0.0.1"])];
+    for n in 0..20_001_u32 {
+        let address = std::net::Ipv4Addr::from(0x0a00_0000 + n).to_string();
+        services.push(service(&format!("n/s{n}")).holds(&[address.as_str()]));
+    }
+
+    let status = written(&snapshot(&[eip("a", "10.0.0.0/8")], &services), "a").unwrap();
+    assert_eq!(status.used["10.0.0.1"], "n/s1;n/sharing");
+    let cut = &status.conditions.iter().find(|c| c.condition.kind == "StatusTruncated").unwrap().condition;
+    assert!(cut.message.contains("the first 20000 of 20001 addresses"), "{}", cut.message);
+}
+
+#[test]
 fn aggregate_with_addresses_outside_the_eip_is_reported() {
     let message = |addresses: &str, protocol| {
         let pool = eip("a", addresses).with(|eip| {
