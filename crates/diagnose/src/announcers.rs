@@ -80,7 +80,8 @@ impl VipFinding<'_> {
     /// The worst finding has the lowest rank. A problem says more than a wait.
     fn rank(&self) -> u8 {
         match self.status {
-            ConditionStatus::False => u8::from(self.reason == Reason::NotYetAnnounced),
+            ConditionStatus::False if self.reason != Reason::NotYetAnnounced => 0,
+            ConditionStatus::False => 1,
             ConditionStatus::Unknown => 2,
             // If one of two addresses is external, the condition must record that.
             ConditionStatus::True if self.reason == Reason::External => 3,
@@ -111,27 +112,11 @@ impl<'a> Announcers<'a> {
 
         for (node, report) in &snapshot.speakers {
             let Some(known) = snapshot.nodes.get(node) else { continue };
-            if !report.ready {
-                if snapshot.is_alive(known) {
-                    let vips = report.owned.keys().chain(&report.bgp.advertised);
-                    all.expired.extend(vips.map(|vip| (*vip, node)));
-                }
-                continue;
-            }
-
-            all.may_omit_new_vips |= report.unlisted() > 0 && report.owned.len() < SpeakerReport::MAX_OWNED;
-            all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
-            all.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
-            // Most nodes advertise the same vips, and a comparison is faster than the inserts.
-            if all.advertised != report.bgp.advertised {
-                all.advertised.extend(&report.bgp.advertised);
-            }
-            all.current.push(report);
-            all.withheld.extend(report.withheld.iter().map(|why| Withholding { node, why }));
-
-            let advertised = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
-            if report.unlisted() > 0 || report.bgp.advertised_count > advertised {
-                all.truncated_node = all.truncated_node.or(Some(node));
+            if report.ready {
+                all.add_current_report(node, report);
+            } else if snapshot.is_alive(known) {
+                let vips = report.owned.keys().chain(&report.bgp.advertised);
+                all.expired.extend(vips.map(|vip| (*vip, node)));
             }
         }
 
@@ -140,6 +125,27 @@ impl<'a> Announcers<'a> {
         all.answering = without_replaced(&all.answering, snapshot);
         all.withheld.sort_by_key(|one| one.why.vip);
         all
+    }
+
+    fn add_current_report(&mut self, node: &'a NodeName, report: &'a SpeakerReport) {
+        self.current.push(report);
+        self.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
+        self.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
+        self.withheld.extend(report.withheld.iter().map(|why| Withholding { node, why }));
+        // Most nodes advertise the same vips, and a comparison is faster than the inserts.
+        if self.advertised != report.bgp.advertised {
+            self.advertised.extend(&report.bgp.advertised);
+        }
+
+        let omits_owned = report.unlisted() > 0;
+        let omits_advertised =
+            report.bgp.advertised_count > u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
+        if omits_owned || omits_advertised {
+            self.truncated_node.get_or_insert(node);
+        }
+        if omits_owned && report.owned.len() < SpeakerReport::MAX_OWNED {
+            self.may_omit_new_vips = true;
+        }
     }
 
     /// The condition of a Service with these vips. `None` if it has no vip.
@@ -230,35 +236,37 @@ impl<'a> Announcers<'a> {
     }
 
     /// What the condition says about this vip.
-    pub(crate) fn finding(&self, of: &Vip) -> VipFinding<'a> {
-        if let Some((node, is_alive)) = self.causes.node_with(of) {
+    pub(crate) fn finding(&self, vip: &Vip) -> VipFinding<'a> {
+        if let Some((node, is_alive)) = self.causes.node_with(vip) {
             return on_node(node, is_alive);
         }
-        if self.causes.is_external(of) {
+        if self.causes.is_external(vip) {
             let message = "ironlb only allocates this address (spec.bgp.enabled: false); \
                            other software or a static route must announce it";
             return found(ConditionStatus::True, Reason::External, message.to_owned());
         }
 
-        let eip = self.causes.eip(of);
+        let eip = self.causes.eip(vip);
         // After the Eip was deleted, only the reports show its protocols.
-        let is_both = eip.map_or_else(|| self.is_answered(of) && self.is_advertised(of), Eip::in_both);
+        let is_both = eip.map_or_else(|| self.is_answered(vip) && self.is_advertised(vip), Eip::in_both);
         if is_both {
-            return self.finding_for_both(of);
+            return self.finding_for_both(vip);
         }
         let protocol = if eip.is_some_and(Eip::in_bgp) { Protocol::Bgp } else { Protocol::Layer2 };
-        self.layer2_finding(of).or_else(|| self.bgp_finding(of)).unwrap_or_else(|| self.why_unannounced(of, protocol))
+        self.layer2_finding(vip)
+            .or_else(|| self.bgp_finding(vip))
+            .unwrap_or_else(|| self.why_unannounced(vip, protocol))
     }
 
     /// With both protocols, the status is `True` only if both work, because each has its own clients.
-    fn finding_for_both(&self, of: &Vip) -> VipFinding<'a> {
-        let layer2 = self.layer2_finding(of).unwrap_or_else(|| self.why_unannounced(of, Protocol::Layer2));
-        if !self.is_answered(of) && !self.is_advertised(of) && self.reasons(of, Protocol::Bgp).next().is_none() {
+    fn finding_for_both(&self, vip: &Vip) -> VipFinding<'a> {
+        let layer2 = self.layer2_finding(vip).unwrap_or_else(|| self.why_unannounced(vip, Protocol::Layer2));
+        if !self.is_answered(vip) && !self.is_advertised(vip) && self.reasons(vip, Protocol::Bgp).next().is_none() {
             // Both protocols have this reason, or BGP waits for the probe of a new vip.
             return layer2;
         }
 
-        let bgp = self.bgp_finding(of).unwrap_or_else(|| self.why_unannounced(of, Protocol::Bgp));
+        let bgp = self.bgp_finding(vip).unwrap_or_else(|| self.why_unannounced(vip, Protocol::Bgp));
         let message = format!("Layer 2: {}; BGP: {}", layer2.message, bgp.message);
         if bgp.reason == Reason::AddressFamilyNotEnabled {
             // An Eip with both families is often routed only in IPv4.
@@ -274,42 +282,43 @@ impl<'a> Announcers<'a> {
     }
 
     /// `None` if no node answers for the vip in Layer 2.
-    fn layer2_finding(&self, of: &Vip) -> Option<VipFinding<'a>> {
-        let vip = of.address;
-        let answering = of_vip(&self.answering, vip, |(vip, ..)| *vip);
+    fn layer2_finding(&self, vip: &Vip) -> Option<VipFinding<'a>> {
+        let address = vip.address;
+        let answering = of_vip(&self.answering, address, |(vip, ..)| *vip);
         let first = answering.first()?;
 
+        // Clients reach only the owners on their own LAN.
         let reached: ShortVec<&Answering<'a>> =
-            answering.iter().filter(|owner| self.on_other_lan(of, owner).is_none()).collect();
+            answering.iter().filter(|owner| self.on_other_lan(vip, owner).is_none()).collect();
         if reached.is_empty()
-            && let Some((reason, cause)) = self.on_other_lan(of, first)
+            && let Some((reason, cause)) = self.on_other_lan(vip, first)
         {
-            let message = format!("{}, but the clients are on another LAN: {cause}", answers(answering.iter()));
-            return Some(found(ConditionStatus::False, self.reason_for_tenant(of, reason), message));
+            let message = format!("{}, but the clients are on another LAN: {cause}", describe_owners(answering.iter()));
+            return Some(found(ConditionStatus::False, self.reason_for_tenant(vip, reason), message));
         }
 
-        let answers = answers(reached.iter().copied());
-        if let Some(Withholding { node, why: problem }) = self.failed_probe(vip, &reached) {
+        let answers = describe_owners(reached.iter().copied());
+        if let Some(Withholding { node, why: problem }) = self.failed_probe(address, &reached) {
             let message = format!("{answers}, but node {node} reports: {}", problem.message);
             return Some(VipFinding { status: ConditionStatus::False, reason: &problem.reason, message });
         }
 
-        let are_all_off_subnet = reached.iter().all(|(_, node, _)| self.off_subnet.contains(&(vip, node)));
-        if are_all_off_subnet && !self.causes.eip(of).is_some_and(|eip| eip.names_network_of(vip)) {
+        let are_all_off_subnet = reached.iter().all(|(_, node, _)| self.off_subnet.contains(&(address, node)));
+        if are_all_off_subnet && !self.causes.eip(vip).is_some_and(|eip| eip.names_network_of(address)) {
             // No node can see whether clients reach the address.
-            let said = "the address is outside the subnets of this interface, which is fine if clients or \
+            let hint = "the address is outside the subnets of this interface, which is fine if clients or \
                         their router look for the address on this LAN";
-            return Some(found(ConditionStatus::True, Reason::AddressOutsideSubnet, format!("{answers}; {said}")));
+            return Some(found(ConditionStatus::True, Reason::AddressOutsideSubnet, format!("{answers}; {hint}")));
         }
         Some(found(ConditionStatus::True, Reason::Layer2, answers))
     }
 
     /// The cause if this owner answers on a LAN where clients do not look for the vip.
-    fn on_other_lan(&self, of: &Vip, (_, node, interface): &Answering<'a>) -> Option<Found> {
-        if !self.off_subnet.contains(&(of.address, node)) {
+    fn on_other_lan(&self, vip: &Vip, (_, node, interface): &Answering<'a>) -> Option<Found> {
+        if !self.off_subnet.contains(&(vip.address, node)) {
             return None;
         }
-        self.causes.on_other_lan(of, node, interface)
+        self.causes.on_other_lan(vip, node, interface)
     }
 
     /// The first report of a failed probe that should have reached one of these owners.
@@ -321,22 +330,22 @@ impl<'a> Announcers<'a> {
     }
 
     /// `None` if no node advertises the vip by BGP.
-    fn bgp_finding(&self, of: &Vip) -> Option<VipFinding<'a>> {
-        self.is_advertised(of).then(|| found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned()))
+    fn bgp_finding(&self, vip: &Vip) -> Option<VipFinding<'a>> {
+        self.is_advertised(vip).then(|| found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned()))
     }
 
     /// The reason for the condition. If a working node is on the subnet of a vip, a `Local` Service only lacks an
     /// endpoint there. The reason of the nodes would fire a critical alert, although a tenant chooses where its pods
     /// run.
-    fn reason_for_tenant(&self, of: &Vip, reason: Reason) -> Reason {
-        if reason == Reason::NodeNotOnSubnet && self.causes.is_local(of) { Reason::NoLocalEndpoint } else { reason }
+    fn reason_for_tenant(&self, vip: &Vip, reason: Reason) -> Reason {
+        if reason == Reason::NodeNotOnSubnet && self.causes.is_local(vip) { Reason::NoLocalEndpoint } else { reason }
     }
 
     /// Why no node announces the vip in this protocol.
-    fn why_unannounced(&self, of: &Vip, protocol: Protocol) -> VipFinding<'a> {
+    fn why_unannounced(&self, vip: &Vip, protocol: Protocol) -> VipFinding<'a> {
         // `PortConflict` names other Services that hold the vip. The owner of this Service must not read their names.
         let mut reports: Vec<Withholding<'a>> =
-            self.reasons(of, protocol).filter(|one| one.why.reason != Reason::PortConflict).collect();
+            self.reasons(vip, protocol).filter(|one| one.why.reason != Reason::PortConflict).collect();
 
         // An owner without the API server may still answer, so the state is not known.
         if let Some(heard) = reports.iter().find(|one| one.why.reason == Reason::ApiServerUnreachable) {
@@ -345,17 +354,9 @@ impl<'a> Announcers<'a> {
         }
 
         // A missing session on one node is not the cause while another node has a session.
-        if self.has_session_elsewhere(of, &reports) {
-            if reports.iter().all(Withholding::lacks_session)
-                && self.truncated_node.is_none()
-                && self.causes.is_local(of)
-            {
-                let message = format!(
-                    "no node announces it: externalTrafficPolicy is Local, \
-                     and no node with a BGP session has an endpoint ({})",
-                    joined(reports.iter().take(MAX_NAMED).map(Withholding::text), "; ")
-                );
-                return found(ConditionStatus::False, Reason::NoLocalEndpoint, message);
+        if self.has_session_elsewhere(vip, &reports) {
+            if let Some(finding) = self.find_missing_local_endpoint(vip, &reports) {
+                return finding;
             }
             reports.retain(|one| !one.lacks_session());
         }
@@ -364,39 +365,47 @@ impl<'a> Announcers<'a> {
         // announce the vip.
         let reported = most_frequent(&reports);
         let is_certain = !self.current.is_empty() && (reported.is_some() || self.truncated_node.is_none());
-        if is_certain && let Some((reason, cause)) = self.causes.find_cause(of, protocol, reported) {
+        if is_certain && let Some((reason, cause)) = self.causes.find_cause(vip, protocol, reported) {
             return found(ConditionStatus::False, reason, format!("no node announces it ({cause})"));
         }
         match reported {
-            Some(name) => self.as_reported(of, name, &reports),
-            None => self.without_report(of.address),
+            Some(name) => self.finding_from_reports(vip, name, &reports),
+            None => self.finding_without_report(vip.address),
         }
     }
 
+    /// The finding for a `Local` Service whose endpoints are all on nodes without a BGP session.
+    fn find_missing_local_endpoint(&self, vip: &Vip, reports: &[Withholding<'_>]) -> Option<VipFinding<'a>> {
+        // A node with a truncated list may announce the vip.
+        if self.truncated_node.is_some() {
+            return None;
+        }
+        if !reports.iter().all(Withholding::lacks_session) || !self.causes.is_local(vip) {
+            return None;
+        }
+
+        let message = format!(
+            "no node announces it: externalTrafficPolicy is Local, and no node with a BGP session has an endpoint ({})",
+            joined(reports.iter().take(MAX_NAMED).map(Withholding::text), "; ")
+        );
+        Some(found(ConditionStatus::False, Reason::NoLocalEndpoint, message))
+    }
+
     /// True if some of these nodes lack a session for the vip, and another node has one.
-    fn has_session_elsewhere(&self, of: &Vip, reports: &[Withholding<'_>]) -> bool {
+    fn has_session_elsewhere(&self, vip: &Vip, reports: &[Withholding<'_>]) -> bool {
         let lacking: BTreeSet<&NodeName> =
             reports.iter().filter(|one| one.lacks_session()).map(|one| one.node).collect();
         if lacking.is_empty() {
             return false;
         }
-        let mut others = self.causes.speakers_of(of).filter(|report| !lacking.contains(&report.node));
-        others.any(|report| self.eligible_peers(of, &report.bgp.established).next().is_some())
+        let mut others = self.causes.speakers_of(vip).filter(|report| !lacking.contains(&report.node));
+        others.any(|report| self.eligible_peers(vip, &report.bgp.established).next().is_some())
     }
 
     /// Quotes the nodes that report the reason with this name.
-    fn as_reported(&self, of: &Vip, name: &'a str, reports: &[Withholding<'_>]) -> VipFinding<'a> {
-        let alike = reports.iter().filter(|one| one.why.reason == name);
-        let mut parts: Vec<String> = alike.take(MAX_NAMED).map(Withholding::text).collect();
-        // No count, because it would change with each node that joins or leaves.
-        let has_more = reports.len() > parts.len();
-        parts.dedup();
-        if has_more && name != Reason::NoEndpoints {
-            parts.push("and more nodes".to_owned());
-        }
-
-        let mut message = format!("no node announces it ({})", parts.join("; "));
-        let reason = self.reason_for_tenant(of, Reason::named(name));
+    fn finding_from_reports(&self, vip: &Vip, name: &'a str, reports: &[Withholding<'_>]) -> VipFinding<'a> {
+        let mut message = format!("no node announces it ({})", quote_reports(reports, name));
+        let reason = self.reason_for_tenant(vip, Reason::named(name));
         if reason == Reason::NoLocalEndpoint {
             // The controller does not know the endpoints.
             message.push_str("; ironlb explain shows the nodes with endpoints");
@@ -414,7 +423,7 @@ impl<'a> Announcers<'a> {
     }
 
     /// The state of a vip that no current report mentions.
-    fn without_report(&self, vip: IpAddr) -> VipFinding<'a> {
+    fn finding_without_report(&self, vip: IpAddr) -> VipFinding<'a> {
         if let Some(node) = self.truncated_node {
             let message = format!(
                 "not among the addresses listed in Speaker {node}, whose list is truncated; see that node's metrics"
@@ -438,6 +447,21 @@ impl<'a> Announcers<'a> {
     }
 }
 
+/// The messages of the first nodes that report this reason.
+fn quote_reports(reports: &[Withholding<'_>], reason: &str) -> String {
+    let alike = reports.iter().filter(|one| one.why.reason == reason);
+    let mut parts: Vec<String> = alike.take(MAX_NAMED).map(Withholding::text).collect();
+    let has_more = reports.len() > parts.len();
+
+    // The text of `NoEndpoints` names no node, so one copy stands for all.
+    parts.dedup();
+    if has_more && reason != Reason::NoEndpoints {
+        // No count, because it would change with each node that joins or leaves.
+        parts.push("and more nodes".to_owned());
+    }
+    parts.join("; ")
+}
+
 /// The finding for a vip that is an address of this node.
 fn on_node(node: &NodeName, is_alive: bool) -> VipFinding<'static> {
     if is_alive {
@@ -449,7 +473,7 @@ fn on_node(node: &NodeName, is_alive: bool) -> VipFinding<'static> {
     }
 }
 
-fn answers<'t>(answering: impl Iterator<Item = &'t Answering<'t>>) -> String {
+fn describe_owners<'t>(answering: impl Iterator<Item = &'t Answering<'t>>) -> String {
     joined(answering.map(|(_, node, nic)| format!("node {node} answers on {nic}")), ", ")
 }
 

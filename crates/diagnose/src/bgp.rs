@@ -93,8 +93,8 @@ fn node_session(report: &SpeakerReport, peer: &str, peering: &Peering) -> NodeSe
 pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
     let object = ObjectRef::BgpPeer(peer.name.clone());
     let is_used = peer.peering.is_some();
-    let established = is_used.then(|| established(snapshot, &peer.name));
-    let accepted = accepted(snapshot, &object, is_used);
+    let established = is_used.then(|| established_condition(snapshot, &peer.name));
+    let accepted = accepted_condition(snapshot, &object, is_used);
     let issues = issues(snapshot, &object);
 
     let state = match &peer.peering {
@@ -140,7 +140,7 @@ fn issues(snapshot: &Snapshot, object: &ObjectRef) -> Vec<Condition> {
 }
 
 /// Whether the fields are valid. ironlb may use an object although some of its fields are not valid.
-fn accepted(snapshot: &Snapshot, object: &ObjectRef, is_used: bool) -> Condition {
+fn accepted_condition(snapshot: &Snapshot, object: &ObjectRef, is_used: bool) -> Condition {
     let is_problem = |issue: &&Issue| issue.object == *object && issue.reason != IssueReason::ClearTextPassword;
     let problems: Vec<&Issue> = snapshot.issues.iter().filter(is_problem).collect();
     if is_used && problems.is_empty() {
@@ -155,7 +155,7 @@ fn accepted(snapshot: &Snapshot, object: &ObjectRef, is_used: bool) -> Condition
     condition(ACCEPTED, status, reason.name(), texts.join("; "))
 }
 
-fn established(snapshot: &Snapshot, peer: &str) -> Condition {
+fn established_condition(snapshot: &Snapshot, peer: &str) -> Condition {
     let sessions = sessions(snapshot, peer);
     if sessions.is_empty() {
         return if is_bgp_configured(snapshot) {
@@ -219,7 +219,7 @@ fn identities(snapshot: &Snapshot) -> impl Iterator<Item = (&NodeName, RouterIde
 #[must_use]
 pub fn conf_conditions(snapshot: &Snapshot, conf: &BgpConf) -> Vec<Condition> {
     let object = ObjectRef::BgpConf(conf.name.clone());
-    let accepted = accepted(snapshot, &object, conf.local_config.is_some());
+    let accepted = accepted_condition(snapshot, &object, conf.local_config.is_some());
     let issues = issues(snapshot, &object);
     let state = match &conf.local_config {
         Some(own) => check_identity(snapshot, own).and_then(|()| check_fields(&issues)),

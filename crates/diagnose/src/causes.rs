@@ -94,7 +94,7 @@ impl<'a> Causes<'a> {
         match reported.map(Reason::named) {
             None => of_eip()
                 .or_else(|| self.cause_on_subnet(vip, protocol))
-                .or_else(|| self.in_incomplete_report(vip.address)),
+                .or_else(|| self.cause_in_incomplete_report(vip.address)),
             Some(Reason::NodeNotSelected) => of_eip(),
             Some(Reason::NodeNotOnSubnet | Reason::InterfaceNotFound) => self.cause_on_subnet(vip, protocol),
             Some(_) => None,
@@ -150,19 +150,19 @@ impl<'a> Causes<'a> {
         Some((nearest.reason(), joined(alike.take(MAX_NAMED).map(|(node, why)| format!("{node}: {why}")), "; ")))
     }
 
-    fn in_incomplete_report(&self, vip: IpAddr) -> Option<Found> {
-        let is_full =
-            |report: &SpeakerReport| report.withheld_count > u64::try_from(report.withheld.len()).unwrap_or(u64::MAX);
+    fn cause_in_incomplete_report(&self, vip: IpAddr) -> Option<Found> {
         let incomplete = self.incomplete.get_or_init(|| {
-            self.reports().filter(|(node, report)| !self.snapshot.is_alive(node) || is_full(report)).collect()
+            self.reports().filter(|(node, report)| !self.snapshot.is_alive(node) || omits_reasons(report)).collect()
         });
 
-        let lists = |report: &SpeakerReport| report.owned.contains_key(&vip) || report.bgp.advertised.contains(&vip);
-        if let Some((node, _)) = incomplete.iter().find(|(node, report)| !self.snapshot.is_alive(node) && lists(report))
-        {
-            return Some((Obstacle::NodeNotReady.reason(), format!("{}: {}", node.name, Obstacle::NodeNotReady)));
+        for (node, report) in incomplete {
+            let has_announced = report.owned.contains_key(&vip) || report.bgp.advertised.contains(&vip);
+            if has_announced && !self.snapshot.is_alive(node) {
+                return Some((Obstacle::NodeNotReady.reason(), format!("{}: {}", node.name, Obstacle::NodeNotReady)));
+            }
         }
 
+        // A node that is alive is in this list only because its report omits reasons.
         let (node, _) = incomplete.iter().find(|(node, _)| self.snapshot.is_alive(node))?;
         let message = format!("Speaker {} has a truncated list of reasons; run ironlb explain", node.name);
         Some((Reason::NotAnnounced, message))
@@ -213,6 +213,10 @@ impl<'a> Causes<'a> {
         let Snapshot { nodes, speakers, .. } = self.snapshot;
         speakers.iter().filter_map(|(name, report)| Some((nodes.get(name)?.as_ref(), report.as_ref())))
     }
+}
+
+fn omits_reasons(report: &SpeakerReport) -> bool {
+    report.withheld_count > u64::try_from(report.withheld.len()).unwrap_or(u64::MAX)
 }
 
 fn allows_interface(eip: &Eip, nic: &ReportedInterface) -> bool {

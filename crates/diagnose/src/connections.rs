@@ -11,8 +11,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use ironlb_ipam::{Vip, plan};
 use ironlb_model::{
-    ConditionStatus, EipName, IpFamily, ObjectRef, Prefix, Reason, ReportedInterface, ServiceId, Snapshot,
-    SpeakerReport, subnets,
+    ConditionStatus, EipName, IpFamily, ObjectRef, Prefix, Reason, ReportedInterface, ServiceDetails, ServiceId,
+    Snapshot, SpeakerReport, subnets,
 };
 
 use self::failure::Failure;
@@ -92,22 +92,36 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
             // An address without a TCP port keeps its empty list, and is counted below.
             let targets = by_address.entry(vip.address).or_default();
             let Some(details) = ironlb.services.get(&entry.service.id) else { continue };
-            let node = announcer_address(snapshot, vip, &announcers);
-            for &(port, node_port) in &details.tcp_ports {
-                let node_port = node.zip(node_port).map(SocketAddr::from);
-                targets.push(Target {
-                    service: entry.service.id.clone(),
-                    eip: vip.eip.clone(),
-                    address: SocketAddr::new(vip.address, port),
-                    node_port,
-                    other_node_ports: node_port.map(|first| on_other_nodes(snapshot, first)).unwrap_or_default(),
-                });
-            }
+            targets.extend(targets_of_vip(snapshot, vip, &entry.service.id, details, &announcers));
         }
     }
 
     let without_tcp = by_address.values().filter(|targets| targets.is_empty()).count();
-    (in_turns(by_address), without_tcp)
+    (interleave_targets(by_address), without_tcp)
+}
+
+/// One target for each TCP port of the Service.
+fn targets_of_vip(
+    snapshot: &Snapshot,
+    vip: &Vip,
+    service: &ServiceId,
+    details: &ServiceDetails,
+    announcers: &Announcers<'_>,
+) -> Vec<Target> {
+    let node = announcer_address(snapshot, vip, announcers);
+
+    let mut targets = Vec::new();
+    for &(port, node_port) in &details.tcp_ports {
+        let node_port = node.zip(node_port).map(SocketAddr::from);
+        targets.push(Target {
+            service: service.clone(),
+            eip: vip.eip.clone(),
+            address: SocketAddr::new(vip.address, port),
+            node_port,
+            other_node_ports: node_port.map(|first| on_other_nodes(snapshot, first)).unwrap_or_default(),
+        });
+    }
+    targets
 }
 
 /// True if ironlb knows no reason why a connection to this vip would fail.
@@ -141,7 +155,7 @@ fn on_other_nodes(snapshot: &Snapshot, node_port: SocketAddr) -> Vec<SocketAddr>
 }
 
 /// Orders the targets in rounds: the first port of each address, then the second port, and so on.
-fn in_turns(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> {
+fn interleave_targets(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> {
     let mut rounds: BTreeMap<usize, Vec<Target>> = BTreeMap::new();
     for of_address in by_address.into_values() {
         for (round, target) in of_address.into_iter().enumerate() {
@@ -179,15 +193,21 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
         found.add(reason, ObjectRef::Service(target.service.clone()), message);
     }
 
-    // No connection shows this risk: a redirect does harm only when its node stops.
-    if let Some(subnet) = snapshot.speakers.values().find_map(|report| subnet_with_direct_replies(report, own)) {
-        let mut risks = "an ICMP redirect can tie it to one node, even after that node stops".to_owned();
-        if snapshot.eips.values().any(|eip| eip.in_bgp() && eip.gateway_for(subnet.addr()).is_none()) {
-            risks.push_str(", and without spec.gateways a stateful firewall can drop its connections");
-        }
-        found.add(Reason::BgpClientInNodeSubnet, format!("This machine, in {subnet}"), risks);
-    }
+    check_shared_subnet(snapshot, own, &mut found);
     found.0
+}
+
+/// Warns a BGP client in the subnet of the nodes. No connection shows this risk, because a redirect does harm only when
+/// its node stops.
+fn check_shared_subnet(snapshot: &Snapshot, own: &[Prefix], found: &mut Findings) {
+    let shared = snapshot.speakers.values().find_map(|report| subnet_with_direct_replies(report, own));
+    let Some(subnet) = shared else { return };
+
+    let mut risks = "an ICMP redirect can tie it to one node, even after that node stops".to_owned();
+    if snapshot.eips.values().any(|eip| eip.in_bgp() && eip.gateway_for(subnet.addr()).is_none()) {
+        risks.push_str(", and without spec.gateways a stateful firewall can drop its connections");
+    }
+    found.add(Reason::BgpClientInNodeSubnet, format!("This machine, in {subnet}"), risks);
 }
 
 /// The subnet that this machine shares with the node, if the machine needs a router for an address that the node

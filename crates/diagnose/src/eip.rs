@@ -12,14 +12,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 pub use capacity::Capacity;
-use conditions::{ConditionFacts, conditions, looping_aggregates, looping_message};
+use capacity::Usage;
+use conditions::{ConditionFacts, conditions, looping_aggregates, looping_message, second_default};
 use ironlb_ipam::{AllocatablePools, Overlay, Reserved, by_priority, is_held};
 use ironlb_model::{
-    Condition, ConflictDetection, Eip, EipIndex, EipName, IpFamily, ObjectRef, PoolSize, Reason, ServiceId, Snapshot,
+    Condition, ConflictDetection, Eip, EipIndex, EipName, IpFamily, ObjectRef, PoolSize, ServiceId, Snapshot,
     TrafficPolicy,
 };
 
-use crate::condition::{add_problem, issue_conditions};
+use crate::condition::issue_conditions;
 use crate::text::counted;
 
 /// `status.used` has at most this many entries. Chosen with [`MAX_USED_BYTES`]: etcd takes 1.5 MiB for an object by
@@ -62,12 +63,19 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
     let first_defaults = first_defaults(snapshot);
 
     let mut all = Vec::with_capacity(used.len());
-    for ((index, eip), used) in pools.all().zip(used) {
+    for ((index, eip), mut used) in pools.all().zip(used) {
+        used.sort_unstable();
+        let addresses: Vec<IpAddr> = holdings(&used).map(|(address, _)| address).collect();
+        let capacities = Capacity::all(eip, pools.pool(index), reserved.open(&pools, index), &addresses);
+
         let mut facts = facts.remove(&index).unwrap_or_default();
         facts.issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
         facts.looping = looping_message(eip, &looping);
-        all.push(project(snapshot, &pools, &reserved, index, used, &first_defaults, facts));
+        facts.second_default = second_default(eip, &first_defaults);
+        facts.truncation = truncate_to_fit(&mut used);
+        all.push(project(snapshot, &pools, index, Usage { listed: used, addresses, capacities }, &facts));
     }
+
     all.sort_by(|a, b| a.eip.name.cmp(&b.eip.name));
     all
 }
@@ -127,39 +135,41 @@ fn first_defaults(snapshot: &Snapshot) -> Vec<(IpFamily, &Eip)> {
 fn project<'a>(
     snapshot: &Snapshot,
     pools: &AllocatablePools<'a>,
-    reserved: &Reserved<'a>,
     index: EipIndex,
-    mut used: Used<'a>,
-    first_defaults: &[(IpFamily, &Eip)],
-    facts: ConditionFacts<'_, '_>,
+    usage: Usage<'a>,
+    facts: &ConditionFacts<'_, '_>,
 ) -> EipProjection<'a> {
     let eip = pools.eip(index);
-    used.sort_unstable();
-    let addresses: Vec<IpAddr> = holdings(&used).map(|(address, _)| address).collect();
-
-    let capacities = Capacity::all(eip, pools.pool(index), reserved.open(pools, index), &addresses);
-
-    let mut conditions = conditions(snapshot, pools, &capacities, index, &addresses, first_defaults, &facts);
-    let listed = listable_len(&used);
-    if listed < used.len() {
-        used.truncate(listed);
-        let message = format!(
-            "status.used lists the first {} of {} in use; the counters are exact",
-            holdings(&used).count(),
-            counted(addresses.len(), "address")
-        );
-        add_problem(&mut conditions, Reason::StatusTruncated, message);
-    }
-    for issue in facts.issues {
-        add_problem(&mut conditions, Reason::named(&issue.reason), issue.message);
-    }
-
     let unavailable = pools.in_use(index);
     let pool_size = eip.pool.size().saturating_sub(unavailable.size());
-    let taken = addresses.iter().filter(|address| eip.pool.contains(**address) && !unavailable.contains(**address));
+
+    // A Service may keep an address that `pool_size` does not include.
+    let taken = usage.addresses.iter().filter(|held| eip.pool.contains(**held) && !unavailable.contains(**held));
     let occupied = PoolSize::try_from(taken.count()).is_ok_and(|taken| taken >= pool_size);
-    let usage = u64::try_from(addresses.len()).unwrap_or(u64::MAX);
-    EipProjection { eip, usage, pool_size, occupied, capacities, conflicts: facts.conflicts.len(), used, conditions }
+
+    EipProjection {
+        eip,
+        usage: u64::try_from(usage.addresses.len()).unwrap_or(u64::MAX),
+        pool_size,
+        occupied,
+        conflicts: facts.conflicts.len(),
+        conditions: conditions(snapshot, pools, index, &usage, facts),
+        capacities: usage.capacities,
+        used: usage.listed,
+    }
+}
+
+/// Removes the entries that do not fit into an object. If there are any, returns the message for the condition.
+fn truncate_to_fit(used: &mut Used<'_>) -> Option<String> {
+    let length = listable_len(used);
+    if length == used.len() {
+        return None;
+    }
+
+    let total = counted(holdings(used).count(), "address");
+    used.truncate(length);
+    let listed = holdings(used).count();
+    Some(format!("status.used lists the first {listed} of {total} in use; the counters are exact"))
 }
 
 fn is_weighted(eip: &Eip) -> bool {

@@ -4,7 +4,8 @@
 //!
 //! | view | calls |
 //! |---|---|
-//! | conditions and Events (crate `publish`) | [`service_conditions`], [`project_eips`], [`peer_conditions`], [`conf_conditions`] |
+//! | conditions and Events (crate `publish`) | [`service_conditions`], [`project_eips`] |
+//! | conditions of BGP objects | [`peer_conditions`], [`conf_conditions`] |
 //! | metrics | [`overview()`] |
 //! | `ironlb explain` | [`explain()`] |
 //! | `ironlb status` | [`service_states`] |

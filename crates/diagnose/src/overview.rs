@@ -114,7 +114,7 @@ pub fn overview(snapshot: &Snapshot, plan: &Plan, overlay: &Overlay, unreadable:
     }
 
     let eips = project_eips(snapshot, overlay);
-    all.problems = problems(snapshot, &eips, unreadable);
+    all.problems = count_problems(snapshot, &eips, unreadable);
     all.eips = eip_states(eips, &all.addresses);
     all.addresses.sort_by_key(|state| state.address);
     for node in snapshot.nodes.values() {
@@ -164,7 +164,7 @@ fn eip_states(eips: Vec<EipProjection<'_>>, addresses: &[AddressState]) -> Vec<E
 }
 
 /// See [`Overview::problems`].
-fn problems(
+fn count_problems(
     snapshot: &Snapshot,
     eips: &[EipProjection<'_>],
     unreadable: &[Issue],

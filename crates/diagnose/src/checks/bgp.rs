@@ -100,36 +100,43 @@ fn check_session(
         found.add(Reason::BfdDown, &object, why);
     }
 
-    if let Some(why) = &session.why_down {
-        if let Some(reason) = report.bgp.refused.get(&session.peer) {
-            return found.add_named(reason, object, why);
-        }
-        let message = match likely_fix(session.error) {
-            Some(fix) => format!("{why}; {fix}"),
-            None if peering.is_some_and(|peering| needs_multihop(snapshot, report, peering)) => format!(
-                "{why}; the router is not directly connected to this node, so set spec.ebgpMultihop in the BgpPeer, \
-                 and multihop on the router"
-            ),
-            None => why.clone(),
-        };
-        return found.add(Reason::BgpSessionDown, object, message);
+    let Some(why) = &session.why_down else {
+        check_established_session(session, peering, &object, found);
+        return;
+    };
+    if let Some(reason) = report.bgp.refused.get(&session.peer) {
+        found.add_named(reason, object, why);
+        return;
     }
 
+    let message = match likely_fix(session.error) {
+        Some(fix) => format!("{why}; {fix}"),
+        None if peering.is_some_and(|peering| needs_multihop(snapshot, report, peering)) => format!(
+            "{why}; the router is not directly connected to this node, so set spec.ebgpMultihop in the BgpPeer, \
+             and multihop on the router"
+        ),
+        None => why.clone(),
+    };
+    found.add(Reason::BgpSessionDown, object, message);
+}
+
+/// Warns if the session flaps, or lacks a protection against restarts and failures.
+fn check_established_session(session: &SessionDetails, peering: Option<&Peering>, object: &str, found: &mut Findings) {
     if let Some(why) = &session.recent_end {
-        found.add(Reason::BgpSessionFlapping, &object, why);
+        found.add(Reason::BgpSessionFlapping, object, why);
     }
     if !session.has_graceful_restart {
-        found.add(Reason::GracefulRestartDisabled, &object, "");
+        found.add(Reason::GracefulRestartDisabled, object, "");
     }
 
-    let has_short_hold_time =
-        peering.is_some_and(|peering| (1..=SHORT_HOLD_SECONDS).contains(&peering.timers.hold_time.as_secs()));
-    if !session.has_bfd && !has_short_hold_time {
-        let cost = peering.map(|peering| match peering.timers.hold_time.as_secs() {
-            0 => "the hold time is 0, so the session never times out".to_owned(),
-            seconds => format!("up to {seconds} s, compared with less than a second with BFD"),
-        });
-        found.add(Reason::BfdDisabled, object, cost.unwrap_or_default());
+    if !session.has_bfd {
+        let detection_time = match peering.map(|peering| peering.timers.hold_time.as_secs()) {
+            Some(0) => "the hold time is 0, so the session never times out".to_owned(),
+            Some(1..=SHORT_HOLD_SECONDS) => return,
+            Some(seconds) => format!("up to {seconds} s, compared with less than a second with BFD"),
+            None => String::new(),
+        };
+        found.add(Reason::BfdDisabled, object, detection_time);
     }
 }
 

@@ -19,36 +19,46 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     }
 
     let lans = node_subnets(snapshot);
-    // The installation has the findings about fields.
+    // `installation::check` already reports the invalid fields.
     let without_issues = Snapshot { issues: Vec::new(), ..snapshot.clone() };
     for projection in project_eips(&without_issues, &visible_overlay(snapshot)) {
         let eip = projection.eip;
-        let object = object(eip);
+        // While OpenELB runs, the controller only observes.
         if eip.status.conditions.is_empty() && snapshot.openelb.is_empty() {
-            found.add(Reason::StatusNotWritten, &object, "");
+            found.add(Reason::StatusNotWritten, object(eip), "");
         }
         add_conditions(&projection, found);
 
         // Addresses of nodes and external addresses need neither an interface nor a router.
         let node_addresses = check_node_addresses(snapshot, eip, found);
-        if node_addresses == eip.pool.size() || eip.is_external() {
-            continue;
+        if node_addresses != eip.pool.size() && !eip.is_external() {
+            check_network(snapshot, ironlb, eip, &lans, found);
         }
+    }
+}
 
-        if ironlb.has(&[Part::BgpPeers])
-            && let Err((reason, message)) = check_peers(snapshot, eip)
-        {
-            found.add(reason, &object, message);
-        } else if !snapshot.speakers.is_empty() {
-            check_placement(eip, &lans, found);
-        }
+/// Checks that the routers, subnets and interfaces of the nodes fit the Eip.
+fn check_network(
+    snapshot: &Snapshot,
+    ironlb: &Installation,
+    eip: &Eip,
+    lans: &BTreeMap<Prefix, SubnetUse>,
+    found: &mut Findings,
+) {
+    if ironlb.has(&[Part::BgpPeers])
+        && let Err((reason, message)) = check_peers(snapshot, eip)
+    {
+        found.add(reason, object(eip), message);
+    } else if !snapshot.speakers.is_empty() {
+        // Only the reports of the speakers show the subnets.
+        check_placement(eip, lans, found);
+    }
 
-        if let Some(message) = missing_gateway(snapshot, eip) {
-            found.add(Reason::AsymmetricRouting, &object, message);
-        }
-        if let Err((reason, message)) = check_interface(snapshot, eip) {
-            found.add(reason, &object, message);
-        }
+    if let Some(message) = missing_gateway(snapshot, eip) {
+        found.add(Reason::AsymmetricRouting, object(eip), message);
+    }
+    if let Err((reason, message)) = check_interface(snapshot, eip) {
+        found.add(reason, object(eip), message);
     }
 }
 

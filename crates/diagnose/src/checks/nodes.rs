@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::annotation::DRAIN;
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
-use ironlb_model::{NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport};
+use ironlb_model::{Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport};
 
 use crate::finding::{Findings, Installation, SpeakerDetails};
 use crate::text::named;
@@ -24,7 +24,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         for (name, message) in &details.problems {
             found.add_named(name, &node, message);
         }
-        if details.problems.iter().all(|(name, _)| *name != Reason::MissingHellos) {
+        if !has_problem(details, Reason::MissingHellos) {
             check_lan_members(snapshot, report, found);
         }
         if has_kube_proxy && report.kube_proxy == Some(false) {
@@ -35,6 +35,10 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
 
     check_duplicate_addresses(snapshot, found);
     check_exclude_labels(snapshot, ironlb, found);
+}
+
+fn has_problem(details: &SpeakerDetails, reason: Reason) -> bool {
+    details.problems.iter().any(|(name, _)| *name == reason)
 }
 
 fn object(node: &NodeName) -> ObjectRef {
@@ -58,14 +62,7 @@ fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &Spea
     if let Some(cause) = &details.drain {
         found.add(Reason::NodeDrained, &node, cause);
     } else if is_cordoned && !report.owned.is_empty() {
-        let cause = if details.problems.iter().any(|(name, _)| *name == Reason::NftablesRulesMissing) {
-            format!("connection draining may not work (see {})", Reason::NftablesRulesMissing.name())
-        } else if report.forwards.is_empty() {
-            "connection draining is turned off (chart values speaker.connectionDraining and speaker.nftables)"
-                .to_owned()
-        } else {
-            "no healthy node can take the open connections".to_owned()
-        };
+        let cause = why_addresses_stay(report, details);
         let message = format!(
             "it keeps {}, because {cause}; run kubectl annotate node NODE {DRAIN}=true, which can reset them",
             named(report.owned.keys())
@@ -80,26 +77,59 @@ fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &Spea
     }
 }
 
-fn check_missing_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
-    let has_all_pods = ironlb.daemon_set.as_ref().is_some_and(|set| set.scheduled >= set.wanted);
-    let not_selected = "the DaemonSet does not select it; see speaker.nodeSelector and speaker.tolerations";
-
-    for (name, node) in snapshot.nodes.iter().filter(|(name, _)| !snapshot.has_speaker(name)) {
-        let mut pods = ironlb.pods.values().filter(|pod| pod.is_speaker);
-        let has_pod = pods.any(|pod| pod.node.as_ref() == Some(name)) || !ironlb.has(&[Part::Pods]);
-        let (reason, message) = match ironlb.speakers.get(name) {
-            None if has_all_pods && !has_pod => (Reason::NodeExcluded, not_selected),
-            Some(speaker) if speaker.has_expired && is_heard(snapshot, name) => {
-                (Reason::ApiServerUnreachable, "its report has expired, but other speakers still receive its hellos")
-            }
-            _ if !node.ready => (Reason::NodeNotReady, "the node is not Ready"),
-            _ if !has_pod => (Reason::SpeakerNotReady, if has_all_pods { not_selected } else { "it has no pod" }),
-            None => (Reason::SpeakerNotReady, "it has never reported"),
-            Some(speaker) if speaker.has_expired => (Reason::SpeakerNotReady, "its report has expired"),
-            Some(_) => (Reason::SpeakerNotReady, "its speaker is starting or exiting"),
-        };
-        found.add(reason, object(name), message);
+/// Why a cordoned node has not handed over its addresses.
+fn why_addresses_stay(report: &SpeakerReport, details: &SpeakerDetails) -> String {
+    if has_problem(details, Reason::NftablesRulesMissing) {
+        format!("connection draining may not work (see {})", Reason::NftablesRulesMissing.name())
+    } else if report.forwards.is_empty() {
+        "connection draining is turned off (chart values speaker.connectionDraining and speaker.nftables)".to_owned()
+    } else {
+        "no healthy node can take the open connections".to_owned()
     }
+}
+
+fn check_missing_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+    for node in snapshot.nodes.values().filter(|node| !snapshot.has_speaker(&node.name)) {
+        let (reason, message) = why_speaker_is_missing(snapshot, ironlb, node);
+        found.add(reason, object(&node.name), message);
+    }
+}
+
+fn why_speaker_is_missing(snapshot: &Snapshot, ironlb: &Installation, node: &Node) -> (Reason, &'static str) {
+    const NOT_SELECTED: &str = "the DaemonSet does not select it; see speaker.nodeSelector and speaker.tolerations";
+    let speaker = ironlb.speakers.get(&node.name);
+    let has_expired = speaker.is_some_and(|speaker| speaker.has_expired);
+    let lacks_pod = lacks_speaker_pod(ironlb, &node.name);
+    // If the DaemonSet has all its pods, it wants none on this node.
+    let is_unselected = lacks_pod && ironlb.daemon_set.as_ref().is_some_and(|set| set.scheduled >= set.wanted);
+
+    if is_unselected && speaker.is_none() {
+        return (Reason::NodeExcluded, NOT_SELECTED);
+    }
+    if has_expired && is_heard(snapshot, &node.name) {
+        return (Reason::ApiServerUnreachable, "its report has expired, but other speakers still receive its hellos");
+    }
+    if !node.ready {
+        return (Reason::NodeNotReady, "the node is not Ready");
+    }
+
+    let message = if is_unselected {
+        NOT_SELECTED
+    } else if lacks_pod {
+        "it has no pod"
+    } else if speaker.is_none() {
+        "it has never reported"
+    } else if has_expired {
+        "its report has expired"
+    } else {
+        "its speaker is starting or exiting"
+    };
+    (Reason::SpeakerNotReady, message)
+}
+
+/// True if the pods could be read, and none of them is a speaker on this node.
+fn lacks_speaker_pod(ironlb: &Installation, node: &NodeName) -> bool {
+    ironlb.has(&[Part::Pods]) && !ironlb.pods.values().any(|pod| pod.is_speaker && pod.node.as_ref() == Some(node))
 }
 
 /// True if other speakers get hellos from this node, although they expect none.

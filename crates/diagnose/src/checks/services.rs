@@ -19,39 +19,40 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     }
 
     let pools = Pools::new(snapshot);
-    for ServiceState { service, assigned, announced } in service_states(snapshot, &ironlb.missing) {
-        let object = ObjectRef::Service(service.id.clone());
-        if assigned.reason == Reason::StatusNotWritten
-            && let Some(refusal) = ironlb.refusals.get(&service.id)
-        {
-            found.add(Reason::StatusNotWritten, &object, refusal);
-        } else {
-            found.add_condition(&object, &assigned);
-        }
+    for state in service_states(snapshot, &ironlb.missing) {
+        add_conditions(&state, ironlb, found);
 
-        match announced {
-            // One case for all owners, so that the case of the Eip, which names the subnets, is printed too.
-            Some(announced) if announced.reason == Reason::AddressOutsideSubnet => {
-                found.add(
-                    Reason::AddressOutsideSubnet,
-                    &object,
-                    "the address is outside the subnets of the owner's interface",
-                );
-            }
-            Some(announced) => found.add_condition(&object, &announced),
-            None => {}
-        }
-
+        let service = &state.service;
         let mut eips = service.addresses().filter_map(|address| pools.eip_of(address, &service.id));
         let has_affinity = ironlb.services.get(&service.id).is_some_and(|details| details.has_affinity);
         if has_affinity && snapshot.nodes.len() > 1 && eips.any(|eip| pools.eip(eip).in_bgp()) {
-            found.add(Reason::AffinityBehindEcmp, object, "");
+            found.add(Reason::AffinityBehindEcmp, ObjectRef::Service(service.id.clone()), "");
         }
     }
 
     // Without the controller's settings, it is not known which Services are ours.
     if ironlb.has(&[Part::Controller]) {
         check_unserved(snapshot, ironlb, &pools, found);
+    }
+}
+
+fn add_conditions(state: &ServiceState, ironlb: &Installation, found: &mut Findings) {
+    let object = ObjectRef::Service(state.service.id.clone());
+    if state.assigned.reason == Reason::StatusNotWritten
+        && let Some(refusal) = ironlb.refusals.get(&state.service.id)
+    {
+        found.add(Reason::StatusNotWritten, &object, refusal);
+    } else {
+        found.add_condition(&object, &state.assigned);
+    }
+
+    let Some(announced) = &state.announced else { return };
+    if announced.reason == Reason::AddressOutsideSubnet {
+        // `doctor` prints only a few messages for each reason. One message for all owners leaves room for that of the
+        // Eip, which names the subnets.
+        found.add(Reason::AddressOutsideSubnet, &object, "the address is outside the subnets of the owner's interface");
+    } else {
+        found.add_condition(&object, announced);
     }
 }
 

@@ -27,13 +27,13 @@ impl Failure<'_> {
     /// The reason, and the causes for the message. The likeliest cause comes first.
     pub(super) fn diagnose(&self) -> (Reason, String) {
         match self.attempt.outcome {
-            Outcome::Refused => self.refused(),
-            Outcome::Stalled => (Reason::AddressUnreachable, self.stalled()),
-            _ => self.unanswered(),
+            Outcome::Refused => self.explain_refused(),
+            Outcome::Stalled => (Reason::AddressUnreachable, self.explain_stalled()),
+            _ => self.explain_unanswered(),
         }
     }
 
-    fn refused(&self) -> (Reason, String) {
+    fn explain_refused(&self) -> (Reason, String) {
         if self.attempt.node_port == Some(Outcome::Works) {
             // The pods accept connections, so something else has refused this one.
             let cause = "look for a firewall that rejects the address, or for another host that uses it";
@@ -52,7 +52,7 @@ impl Failure<'_> {
     }
 
     /// A firewall that has not seen the SYN-ACK drops all later packets of the client.
-    fn stalled(&self) -> String {
+    fn explain_stalled(&self) -> String {
         if self.is_routed_beside_node() && self.gateway().is_none() {
             return format!(
                 "the router is probably a stateful firewall, and does not see the replies, \
@@ -69,14 +69,14 @@ impl Failure<'_> {
         "look for a stateful firewall that sees only one direction, or for an overloaded pod".to_owned()
     }
 
-    fn unanswered(&self) -> (Reason, String) {
+    fn explain_unanswered(&self) -> (Reason, String) {
         if !self.is_allowed_source() {
             return (
                 Reason::ConnectionNotVerified,
                 "check that loadBalancerSourceRanges allows this machine".to_owned(),
             );
         }
-        if let Some(cause) = self.silent_node() {
+        if let Some(cause) = self.explain_silent_node() {
             return (Reason::AddressUnreachable, cause);
         }
         if self.works_on_other_port() {
@@ -88,26 +88,31 @@ impl Failure<'_> {
             return (Reason::ServiceUnreachable, "another port of the address works".to_owned());
         }
 
-        let mut causes = match self.cause_on_path() {
-            Some(cause) if self.has_node_port_answered() => cause,
-            Some(cause) => format!("{cause}; then {NODE_FIREWALL}"),
-            None if self.has_node_port_answered() => FILTERS.to_owned(),
-            // Only this cause explains both failures.
-            None => format!("{NODE_FIREWALL}; then {FILTERS}"),
-        };
-        if !self.has_node_port_answered() {
-            // Firewalls often close the node ports. So the pods are neither suspected first nor ruled out.
-            causes.push_str("; then check NetworkPolicies");
-        }
-
+        let causes = self.list_likely_causes();
         if !self.has_route_to_cluster() {
             return (Reason::ConnectionNotVerified, format!("check the routes to the nodes and back; {causes}"));
         }
         (Reason::AddressUnreachable, causes)
     }
 
+    /// What to check if no port of the address works, the likeliest cause first.
+    fn list_likely_causes(&self) -> String {
+        let on_path = self.cause_on_path();
+        if self.has_node_port_answered() {
+            return on_path.unwrap_or_else(|| FILTERS.to_owned());
+        }
+
+        let causes = match on_path {
+            Some(cause) => format!("{cause}; then {NODE_FIREWALL}"),
+            // Only the nodes' firewall explains why both the address and the node port fail.
+            None => format!("{NODE_FIREWALL}; then {FILTERS}"),
+        };
+        // Firewalls often close the node ports. So the pods are neither suspected first nor ruled out.
+        format!("{causes}; then check NetworkPolicies")
+    }
+
     /// The cause if the node port works on another node, but not on the one that announces the address.
-    fn silent_node(&self) -> Option<String> {
+    fn explain_silent_node(&self) -> Option<String> {
         let working = self.attempt.working_node_port?;
         let silent = self.attempt.target.node_port?.ip();
         let node = &self.snapshot.nodes.values().find(|node| node.addresses.contains(&silent))?.name;

@@ -3,11 +3,20 @@
 use std::net::IpAddr;
 
 use ironlb_ipam::{buggy_in, is_buggy};
-use ironlb_model::{Eip, IpFamily, Pool, PoolSize};
+use ironlb_model::{Eip, IpFamily, Pool, PoolSize, ServiceId};
 
 /// An Eip with fewer addresses for any Service is full by design. Chosen: such an Eip has used 90 % only when it is
 /// full, and then the alert for a Service that waits says more.
 const SMALL: PoolSize = 10;
+
+/// How Services use one Eip.
+pub(super) struct Usage<'a> {
+    /// The addresses and holders that fit into `status.used`.
+    pub(super) listed: Vec<(IpAddr, &'a ServiceId)>,
+    /// Each address in use once, sorted.
+    pub(super) addresses: Vec<IpAddr>,
+    pub(super) capacities: Vec<Capacity>,
+}
 
 /// The addresses of one family in an Eip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use ironlb_model::{
     Reason, ServiceId, Snapshot,
 };
 
-use super::capacity::Capacity;
+use super::capacity::{Capacity, Usage};
 use super::ready::{accepted, readiness};
 use crate::condition::{add_problem, condition, ready};
 use crate::obstacle::{node_obstacle, preferred_nodes};
@@ -24,30 +24,32 @@ pub(super) struct ConditionFacts<'a, 'c> {
     pub(super) conflicts: Vec<(IpAddr, &'c AddressConflict)>,
     /// The message about nodes without a discard route.
     pub(super) looping: Option<String>,
+    /// The message if another default Eip takes precedence.
+    pub(super) second_default: Option<String>,
+    /// The message if `status.used` is truncated.
+    pub(super) truncation: Option<String>,
     /// Services for which weighted routes have no effect: each node forwards to the endpoints of all nodes.
     pub(super) unweighted: BTreeSet<&'a ServiceId>,
     /// Conditions that report mistakes in the Eip.
     pub(super) issues: Vec<Condition>,
 }
 
-/// The conditions without `facts.issues`. `used` has the addresses that Services hold.
+/// The three conditions that each Eip has, and one for each kind of problem.
 pub(super) fn conditions(
     snapshot: &Snapshot,
     pools: &AllocatablePools<'_>,
-    capacities: &[Capacity],
     index: EipIndex,
-    used: &[IpAddr],
-    first_defaults: &[(IpFamily, &Eip)],
+    usage: &Usage<'_>,
     facts: &ConditionFacts<'_, '_>,
 ) -> Vec<Condition> {
     let eip = pools.eip(index);
     let ready = ready(readiness(snapshot, pools, index, &facts.issues));
-    let mut conditions = vec![accepted(eip), ready, exhausted(pools.pool(index), capacities)];
+    let mut conditions = vec![accepted(eip), ready, exhausted(pools.pool(index), &usage.capacities)];
 
     let problems = [
         (Reason::EipOverlap, overlap(pools, index)),
-        (Reason::FieldIgnored, second_default(eip, first_defaults)),
-        (Reason::AddressNotInEip, held_outside(eip, used)),
+        (Reason::FieldIgnored, facts.second_default.clone()),
+        (Reason::AddressNotInEip, held_outside(eip, &usage.addresses)),
         (Reason::ReservationHeld, held_against_reservation(&facts.held_against_reservation)),
         (Reason::AddressConflict, conflict_message(eip.conflict_detection, &facts.conflicts)),
         (Reason::DiscardRouteMissing, facts.looping.clone()),
@@ -56,11 +58,16 @@ pub(super) fn conditions(
         (Reason::FieldIgnored, wide_aggregates(eip)),
         (Reason::FieldIgnored, ineffective_weights(&facts.unweighted)),
         (Reason::ServedAsLayer2, served_as_layer2(eip)),
+        (Reason::StatusTruncated, facts.truncation.clone()),
     ];
     for (reason, message) in problems {
         if let Some(message) = message {
             add_problem(&mut conditions, reason, message);
         }
+    }
+
+    for issue in &facts.issues {
+        add_problem(&mut conditions, Reason::named(&issue.reason), issue.message.clone());
     }
     conditions
 }
@@ -75,7 +82,7 @@ fn overlap(pools: &AllocatablePools<'_>, index: EipIndex) -> Option<String> {
     ))
 }
 
-fn second_default(eip: &Eip, first_defaults: &[(IpFamily, &Eip)]) -> Option<String> {
+pub(super) fn second_default(eip: &Eip, first_defaults: &[(IpFamily, &Eip)]) -> Option<String> {
     if !eip.is_default {
         return None;
     }
@@ -148,17 +155,16 @@ fn wide_aggregates(eip: &Eip) -> Option<String> {
         return None;
     }
 
-    let fields =
-        [(IpFamily::V4, "spec.bgp.aggregationLength"), (IpFamily::V6, "spec.bgp.aggregationLengthV6")].into_iter();
-    let wide = fields.filter_map(|(family, field)| {
-        let aggregate = eip.aggregate_beyond(family)?;
-        Some(format!(
+    let fields = [(IpFamily::V4, "spec.bgp.aggregationLength"), (IpFamily::V6, "spec.bgp.aggregationLengthV6")];
+    let mut wide = Vec::new();
+    for (family, field) in fields {
+        let Some(aggregate) = eip.aggregate_beyond(family) else { continue };
+        wide.push(format!(
             "{field}: {aggregate} is not advertised, because it has addresses that are not in spec.address. \
              Its addresses are advertised individually. Use a longer prefix, \
              or add all of {aggregate} to spec.address"
-        ))
-    });
-    let wide: Vec<String> = wide.collect();
+        ));
+    }
     (!wide.is_empty()).then(|| wide.join("; "))
 }
 
@@ -210,9 +216,10 @@ fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &Address
 /// The aggregates for which nodes lack a discard route, with those nodes.
 pub(super) fn looping_aggregates(snapshot: &Snapshot) -> BTreeMap<Prefix, BTreeSet<&NodeName>> {
     let mut all: BTreeMap<Prefix, BTreeSet<&NodeName>> = BTreeMap::new();
-    for (node, report) in
-        snapshot.speakers.iter().filter(|(node, report)| report.ready && snapshot.nodes.contains_key(*node))
-    {
+    for (node, report) in &snapshot.speakers {
+        if !report.ready || !snapshot.nodes.contains_key(node) {
+            continue;
+        }
         for aggregate in &report.bgp.looping {
             all.entry(*aggregate).or_default().insert(node);
         }

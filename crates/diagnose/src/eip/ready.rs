@@ -49,7 +49,7 @@ pub(super) fn readiness(
         return Ok(format!("spec.disable is set, so {NO_NEW_ADDRESS}"));
     }
 
-    let unavailable = unavailable(pools, index).unwrap_or_default();
+    let unavailable = describe_unavailable(pools, index).unwrap_or_default();
     // An Eip whose addresses are in `externalIPs` is only full. No tenant may make it unready.
     if pools.pool(index).is_empty() && !pools.is_blocked_by_service(index) {
         let reason = if pools.overlaps(index).is_empty() { Reason::EipUnavailable } else { Reason::EipOverlap };
@@ -58,9 +58,7 @@ pub(super) fn readiness(
     }
 
     // An address of a node needs neither an interface nor a router.
-    let on_nodes =
-        eip.node_addresses.iter().filter(|address| snapshot.node_with(**address, Some(eip), false).is_some());
-    if PoolSize::try_from(on_nodes.count()).is_ok_and(|count| count < eip.pool.size()) {
+    if has_address_to_announce(snapshot, eip) {
         check_nodes(snapshot, eip)?;
         check_peers(snapshot, eip)?;
         check_sessions(snapshot, eip)?;
@@ -69,8 +67,15 @@ pub(super) fn readiness(
     Ok(format!("spec.address {} is valid{unavailable}", eip.address_text))
 }
 
+/// True unless all addresses of the Eip are addresses of nodes.
+fn has_address_to_announce(snapshot: &Snapshot, eip: &Eip) -> bool {
+    let on_nodes =
+        eip.node_addresses.iter().filter(|address| snapshot.node_with(**address, Some(eip), false).is_some());
+    PoolSize::try_from(on_nodes.count()).is_ok_and(|count| count < eip.pool.size())
+}
+
 /// A text with the first address of the Eip that no Service can get.
-fn unavailable(pools: &AllocatablePools<'_>, index: EipIndex) -> Option<String> {
+fn describe_unavailable(pools: &AllocatablePools<'_>, index: EipIndex) -> Option<String> {
     let in_use = pools.in_use(index);
     let first = in_use.first()?;
     let by = pools.user(first)?;

@@ -40,29 +40,33 @@ pub(crate) fn nodes(
     let is_advertised = !advertising.is_empty();
     let is_answered = announcers.is_answered(vip);
     // If one speaker reports for all nodes, the others have no reason of their own.
-    if !is_answered && !is_advertised && announcers.withheld(vip.address).iter().any(|(_, why)| !is_of_one_node(why)) {
+    let has_common_reason = announcers.withheld(vip.address).iter().any(|(_, why)| !is_of_one_node(why));
+    if !is_answered && !is_advertised && has_common_reason {
         return Vec::new();
     }
     // The same holds for BGP alone, while a node answers in Layer 2.
     let is_bgp_explained = !is_advertised && announcers.reasons(vip, Protocol::Bgp).any(|one| !is_of_one_node(one.why));
 
+    let needs_layer2_reason = eip.in_layer2() && !is_answered;
+    let needs_bgp_reason = eip.in_bgp() && !is_bgp_explained;
+
     let search = ObstacleSearch { snapshot, vip, service, eip, announcers };
     let on_subnet = announcers.causes.on_subnet(vip);
     let mut silent = Vec::new();
     for node in snapshot.nodes.values() {
-        if eip.in_layer2()
-            && !is_answered
-            && let Some(why) = search.why_not_answered(node, &on_subnet)
+        if needs_layer2_reason && let Some(why) = search.why_not_answered(node, &on_subnet) {
+            silent.push((node.name.clone(), why));
+        }
+
+        let advertises = advertising.iter().any(|(name, _)| *name == node.name);
+        if needs_bgp_reason
+            && !advertises
+            && let Some(why) = search.why_not_advertised(node, is_advertised)
         {
             silent.push((node.name.clone(), why));
         }
-        if !eip.in_bgp() || is_bgp_explained || advertising.iter().any(|(one, _)| *one == node.name) {
-            continue;
-        }
-        if let Some(why) = search.why_not_advertised(node, is_advertised) {
-            silent.push((node.name.clone(), why));
-        }
     }
+
     // A node may have the same obstacle in both protocols.
     silent.dedup();
     silent
@@ -83,7 +87,7 @@ impl ObstacleSearch<'_, '_> {
         if self.has_reported(node, Protocol::Layer2) {
             return None;
         }
-        if let Some(obstacle) = self.in_any_protocol(node) {
+        if let Some(obstacle) = self.find_common_obstacle(node) {
             return Some(obstacle);
         }
 
@@ -104,7 +108,7 @@ impl ObstacleSearch<'_, '_> {
         if self.has_reported(node, Protocol::Bgp) {
             return None;
         }
-        if let Some(obstacle) = self.in_any_protocol(node) {
+        if let Some(obstacle) = self.find_common_obstacle(node) {
             return Some(obstacle);
         }
         let report = self.snapshot.speakers.get(&node.name)?;
@@ -115,7 +119,7 @@ impl ObstacleSearch<'_, '_> {
         self.announcers.reasons(self.vip, protocol).any(|one| *one.node == node.name)
     }
 
-    fn in_any_protocol(&self, node: &Node) -> Option<Obstacle> {
+    fn find_common_obstacle(&self, node: &Node) -> Option<Obstacle> {
         let family = IpFamily::of(self.vip.address);
         node_obstacle(self.snapshot, node, self.eip)
             .or_else(|| endpoint_obstacle(self.snapshot, node, self.service, family))
