@@ -13,7 +13,7 @@ use ironlb_diagnose::{ServiceState, named, service_states};
 use ironlb_model::well_known::condition::{ACCEPTED, READY};
 use ironlb_model::{
     Condition, ConditionStatus, Controller, Eip, InterfaceName, LanReport, Leader, Missing, NodeName, Part, Reason,
-    Severity, Snapshot, SpeakerReport,
+    ServiceId, Severity, Snapshot, SpeakerReport,
 };
 use serde_json::Value;
 use tokio::time::Instant;
@@ -112,13 +112,13 @@ fn json_page(facts: &ClusterFacts) -> Value {
 fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Screen {
     let lacks = |part| missing.iter().any(|missing| missing.part == part);
     let mut screen = Screen::default();
-    screen.section("Controller", controller(snapshot, running, leader, missing));
+    screen.section("Controller", describe_controller(snapshot, running, leader, missing));
     screen.section("Other load balancers", other_load_balancers(snapshot));
     if !lacks(Part::Speakers) {
-        screen.section("Speakers", speakers(snapshot, !lacks(Part::Nodes)));
+        screen.section("Speakers", describe_speakers(snapshot, !lacks(Part::Nodes)));
     }
     if !lacks(Part::Eips) {
-        screen.section("Eips", eips(snapshot));
+        screen.section("Eips", describe_eips(snapshot));
     }
     if !lacks(Part::Services) {
         show_services(&mut screen, snapshot, missing);
@@ -129,7 +129,7 @@ fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missi
 
 type Lines = Vec<(Tone, String)>;
 
-fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Lines {
+fn describe_controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Lines {
     let Some(controller) = &running.controller else {
         return match running.missing {
             Some(_) => vec![(Tone::Warning, "not known".to_owned())],
@@ -200,20 +200,42 @@ fn describe_leader(leader: &Leader) -> String {
     }
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum NodeState {
+    Ready,
+    NotReady,
+    /// The Speaker exists, but its Node does not.
+    Gone,
+    /// The Nodes could not be read.
+    Unknown,
+}
+
+impl NodeState {
+    /// The JSON output has these texts too, so they must not change.
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Ready => "ready",
+            Self::NotReady => "not ready",
+            Self::Gone => "gone",
+            Self::Unknown => "not known",
+        }
+    }
+}
+
 /// Each node, and each speaker whose node is gone: its name, the state of the node, and the speaker's report.
 fn by_node(
     snapshot: &Snapshot,
     knows_nodes: bool,
-) -> impl Iterator<Item = (&NodeName, &'static str, Option<&SpeakerReport>)> {
+) -> impl Iterator<Item = (&NodeName, NodeState, Option<&SpeakerReport>)> {
     let mut names: Vec<_> = snapshot.nodes.keys().chain(snapshot.speakers.keys()).collect();
     names.sort_unstable();
     names.dedup();
     names.into_iter().map(move |name| {
         let node = match snapshot.nodes.get(name) {
-            Some(node) if node.ready => "ready",
-            Some(_) => "not ready",
-            None if knows_nodes => "gone",
-            None => "not known",
+            Some(node) if node.ready => NodeState::Ready,
+            Some(_) => NodeState::NotReady,
+            None if knows_nodes => NodeState::Gone,
+            None => NodeState::Unknown,
         };
         (name, node, snapshot.speakers.get(name).map(AsRef::as_ref))
     })
@@ -227,22 +249,24 @@ fn speaker_state(report: Option<&SpeakerReport>) -> &'static str {
     }
 }
 
-fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
+fn describe_speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
     if snapshot.nodes.is_empty() && snapshot.speakers.is_empty() {
         return vec![(Tone::Warning, "none".to_owned())];
     }
 
     let mut table =
         Table::new(&["NODE", "STATUS", "SPEAKER", "LAN MEMBERS", "LAYER 2 ADDRESSES", "BGP ADDRESSES", "CONFLICTS"]);
-    let has_many = by_node(snapshot, knows_nodes).count() > MAX_NODES;
+    // In a large cluster, only the speakers with a problem get a row of their own.
+    let is_large = by_node(snapshot, knows_nodes).count() > MAX_NODES;
     let mut healthy: Vec<&SpeakerReport> = Vec::new();
     let mut without_speaker = 0;
     for (name, node, report) in by_node(snapshot, knows_nodes) {
-        let is_healthy = node == "ready" && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
+        let is_healthy =
+            node == NodeState::Ready && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
         match report {
-            Some(report) if has_many && is_healthy && hears_most(report) => healthy.push(report),
+            Some(report) if is_large && is_healthy && hears_most(report) => healthy.push(report),
             // A large cluster may run speakers only on its edge nodes.
-            None if has_many => without_speaker += 1,
+            None if is_large => without_speaker += 1,
             _ => table.row(if is_healthy { Tone::Plain } else { Tone::Warning }, node_row(name, node, report)),
         }
     }
@@ -257,7 +281,7 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
     lines
 }
 
-fn node_row(name: &NodeName, state: &str, report: Option<&SpeakerReport>) -> [String; 7] {
+fn node_row(name: &NodeName, state: NodeState, report: Option<&SpeakerReport>) -> [String; 7] {
     let [members, answers, advertises, conflicts] = match report {
         Some(report) if report.ready => [
             report.lans.iter().map(lan_members).collect::<Vec<_>>().join(", "),
@@ -267,7 +291,15 @@ fn node_row(name: &NodeName, state: &str, report: Option<&SpeakerReport>) -> [St
         ],
         _ => Default::default(),
     };
-    [name.to_string(), state.to_owned(), speaker_state(report).to_owned(), members, answers, advertises, conflicts]
+    [
+        name.to_string(),
+        state.as_str().to_owned(),
+        speaker_state(report).to_owned(),
+        members,
+        answers,
+        advertises,
+        conflicts,
+    ]
 }
 
 /// True unless the fault is probably at this node. All nodes miss a dead one until its report expires.
@@ -298,7 +330,7 @@ fn lan_members((interface, lan): (&InterfaceName, &LanReport)) -> String {
     if lan.missing.is_empty() { heard } else { format!("{heard} (not {})", named(lan.missing.iter())) }
 }
 
-fn eips(snapshot: &Snapshot) -> Lines {
+fn describe_eips(snapshot: &Snapshot) -> Lines {
     if snapshot.eips.is_empty() {
         return vec![(Tone::Warning, "none".to_owned())];
     }
@@ -306,32 +338,35 @@ fn eips(snapshot: &Snapshot) -> Lines {
     let mut table = Table::new(&["EIP", "PROTOCOL", "IN USE", "CONDITIONS"]);
     for eip in snapshot.eips.values() {
         let in_use = format!("{}/{}", eip.status.usage, eip.status.pool_size);
-        let conditions = conditions(eip);
-        let tone = if conditions == READY { Tone::Plain } else { Tone::Warning };
+        let (tone, conditions) = summarize_conditions(eip);
         table.row(tone, [eip.name.to_string(), eip.protocols(), in_use, conditions]);
     }
     table.lines()
 }
 
-/// The conditions that need attention: `Ready` if it is not true, and others that are true.
-fn conditions(eip: &Eip) -> String {
-    let shown = &eip.status.conditions;
-    if shown.is_empty() {
-        return "no status from the controller yet".to_owned();
+fn summarize_conditions(eip: &Eip) -> (Tone, String) {
+    if eip.status.conditions.is_empty() {
+        return (Tone::Warning, "no status from the controller yet".to_owned());
     }
 
-    let needs_attention = |condition: &&Condition| match condition.kind.as_str() {
-        ACCEPTED => false,
-        READY => condition.status != ConditionStatus::True,
-        _ => condition.status == ConditionStatus::True,
-    };
-    let unusual: Vec<String> =
-        shown.iter().filter(needs_attention).map(|c| format!("{}={}", c.kind, c.status.as_str())).collect();
-    if unusual.is_empty() { READY.to_owned() } else { unusual.join(", ") }
+    let unusual = eip.status.conditions.iter().filter(|condition| needs_attention(condition));
+    let texts: Vec<String> =
+        unusual.map(|condition| format!("{}={}", condition.kind, condition.status.as_str())).collect();
+    if texts.is_empty() { (Tone::Plain, READY.to_owned()) } else { (Tone::Warning, texts.join(", ")) }
 }
 
-/// A Service without address or announcement: its name, and the reason and message of its condition.
-type Lacking = (String, String, String);
+fn needs_attention(condition: &Condition) -> bool {
+    match condition.kind.as_str() {
+        // An Eip that is not accepted is not Ready either.
+        ACCEPTED => false,
+        READY => condition.status != ConditionStatus::True,
+        // Each other type is the name of a problem.
+        _ => condition.status == ConditionStatus::True,
+    }
+}
+
+/// A Service without address or announcement, and the condition that says why.
+type Lacking = (ServiceId, Condition);
 
 /// The Services that ironlb serves.
 #[derive(Debug, Default)]
@@ -346,12 +381,12 @@ impl Served {
         let mut served = Self::default();
         for ServiceState { service, assigned, announced } in service_states(snapshot, missing) {
             served.all += 1;
-            let lacking = |c: Condition| (service.id.to_string(), c.reason.to_string(), c.message);
-            if assigned.status == ConditionStatus::True {
-                let is_error = |c: &Condition| Reason::named(&c.reason).severity() == Severity::Error;
-                served.not_announced.extend(announced.filter(is_error).map(lacking));
-            } else {
-                served.without_address.push(lacking(assigned));
+            if assigned.status != ConditionStatus::True {
+                served.without_address.push((service.id.clone(), assigned));
+            } else if let Some(announced) = announced
+                && Reason::named(&announced.reason).severity() == Severity::Error
+            {
+                served.not_announced.push((service.id.clone(), announced));
             }
         }
         served
@@ -375,8 +410,8 @@ fn service_table(services: &[Lacking]) -> Lines {
     }
 
     let mut table = Table::new(&["SERVICE", "REASON", "WHAT TO DO"]);
-    for (name, reason, message) in services.iter().take(MAX_LISTED) {
-        table.row(Tone::Bad, [name.clone(), reason.clone(), message.clone()]);
+    for (id, condition) in services.iter().take(MAX_LISTED) {
+        table.row(Tone::Bad, [id.to_string(), condition.reason.to_string(), condition.message.clone()]);
     }
 
     let mut lines = table.lines();

@@ -3,7 +3,7 @@
 use ironlb_model::{Condition, Eip, Leader, Missing, NodeName, Part, Snapshot, SpeakerReport};
 use serde_json::{Value, json};
 
-use super::{Lacking, Served, by_node, speaker_state};
+use super::{Lacking, NodeState, Served, by_node, speaker_state};
 use crate::cluster::Running;
 
 pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
@@ -51,10 +51,10 @@ fn services(served: &Served) -> Value {
     })
 }
 
-fn speaker(node: &NodeName, node_state: &str, report: Option<&SpeakerReport>) -> Value {
+fn speaker(node: &NodeName, node_state: NodeState, report: Option<&SpeakerReport>) -> Value {
     json!({
         "node": node.to_string(),
-        "nodeIs": node_state,
+        "nodeIs": node_state.as_str(),
         "speaker": speaker_state(report),
         "hears": report.map(|report| report.lans.iter().map(|(interface, lan)| json!({
             "interface": interface.to_string(), "speakers": lan.heard_count, "missing": lan.missing,
@@ -86,8 +86,8 @@ fn eip(eip: &Eip) -> Value {
     })
 }
 
-fn lacking((service, reason, message): &Lacking) -> Value {
-    json!({"service": service, "reason": reason, "message": message})
+fn lacking((service, condition): &Lacking) -> Value {
+    json!({"service": service.to_string(), "reason": condition.reason, "message": condition.message})
 }
 
 fn condition(condition: &Condition) -> Value {

@@ -60,7 +60,9 @@ fn led_by(holder: &str, renewed_ago: Option<u64>) -> Leader {
 
 #[test]
 fn the_age_of_the_lease_decides_whether_its_holder_leads() {
-    let shown = |ago| controller(&Snapshot::default(), &running(2), Some(&led_by("abc", ago)), &[])[0].1.clone() + "\n";
+    let shown = |ago| {
+        describe_controller(&Snapshot::default(), &running(2), Some(&led_by("abc", ago)), &[])[0].1.clone() + "\n"
+    };
     for (ago, says) in [
         (None, "; abc is the leader\n"),
         (Some(3), "; abc is the leader, and renewed its Lease 3 s ago\n"),
@@ -188,6 +190,6 @@ fn many_healthy_nodes_get_one_line() {
     with_node(&mut cluster, "dead", "False", Some(json!({"ready": false})));
     with_node(&mut cluster, "deaf", "True", Some(json!({"ready": true, "interfaces": lan(0, &["edge-0"])})));
 
-    let lines: Vec<String> = speakers(&cluster, true).into_iter().map(|(_, line)| line).collect();
+    let lines: Vec<String> = describe_speakers(&cluster, true).into_iter().map(|(_, line)| line).collect();
     insta::assert_snapshot!(lines.join("\n"));
 }
