@@ -134,26 +134,28 @@ fn text(statuses: &SpeakerStatuses, now: Timestamp) -> Screen {
         "PROBLEM",
     ]);
     for session in sessions(statuses) {
-        let current = session.current();
-        let problem = session.problem(now);
-        let tone = Tone::good_if(problem.is_none());
-        let cells = [
-            Some(session.node.to_string()),
-            Some(session.reported.peer.clone()),
-            session.reported.remote_address.clone(),
-            Some(session.state().to_owned()),
-            session.since().map(|since| age(now.as_second() - since.as_second())),
-            session.prefixes().map(|count| count.to_string()),
-            current.and_then(|session| session.bfd.as_ref()?.state.clone()),
-            current.and_then(|session| session.graceful_restart).map(|has| if has { "yes" } else { "no" }.to_owned()),
-            current.and_then(|session| session.flaps).map(|count| count.to_string()),
-            problem,
-        ];
-        table.row(tone, cells.map(Option::unwrap_or_default));
+        table.row(Tone::good_if(session.problem(now).is_none()), session_row(session, now));
     }
 
     screen.table(&table);
     screen
+}
+
+fn session_row(session: Session<'_>, now: Timestamp) -> [String; 10] {
+    let current = session.current();
+    let cells = [
+        Some(session.node.to_string()),
+        Some(session.reported.peer.clone()),
+        session.reported.remote_address.clone(),
+        Some(session.state().to_owned()),
+        session.since().map(|since| age(now.as_second() - since.as_second())),
+        session.prefixes().map(|count| count.to_string()),
+        current.and_then(|session| session.bfd.as_ref()?.state.clone()),
+        current.and_then(|session| session.graceful_restart).map(|has| if has { "yes" } else { "no" }.to_owned()),
+        current.and_then(|session| session.flaps).map(|count| count.to_string()),
+        session.problem(now),
+    ];
+    cells.map(Option::unwrap_or_default)
 }
 
 /// A time as kubectl prints an age.

@@ -142,6 +142,7 @@ fn parse_known_flags(arguments: &[String]) -> Option<ClusterArgs> {
     let mut known = vec!["controller".to_owned()];
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
+        // A value is the next argument, or follows an equals sign.
         for flag in ["--load-balancer-class", "--service-selection", "--other-load-balancer-namespaces"] {
             if argument == flag {
                 known.extend([argument.clone(), rest.next()?.clone()]);

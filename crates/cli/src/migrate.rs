@@ -147,7 +147,9 @@ fn fail_on_errors(converted: Converted, directories: &[&Path]) -> anyhow::Result
 
 fn write_results(converted: &Converted, record: Option<&Record>, directory: &Path) -> anyhow::Result<ExitCode> {
     let mut files = render::files(converted)?;
-    files.extend(record.map(|record| (RECORD, record.text())));
+    if let Some(record) = record {
+        files.push((RECORD, record.text()));
+    }
     save(directory, &files)?;
 
     // The guide runs the script if it exists, and that of an earlier run would fail.
@@ -156,10 +158,16 @@ fn write_results(converted: &Converted, record: Option<&Record>, directory: &Pat
         fs::remove_file(&script).with_context(|| format!("cannot remove {}", script.display()))?;
     }
 
+    print_results(converted, &files, directory)
+}
+
+/// Lists the written files and the notes of the conversion. The exit code says whether something is lost.
+fn print_results(converted: &Converted, files: &[(&str, String)], directory: &Path) -> anyhow::Result<ExitCode> {
     let mut screen = Screen::default();
     let written =
         files.iter().map(|(name, _)| format!("{}: {}", directory.join(name).display(), describe_file(name, converted)));
     screen.section("Written", written.map(|text| (Tone::Plain, text)));
+
     let notes = |level| converted.notes.iter().filter(move |note| note.level == level).map(ToString::to_string);
     screen.section("Remarks", notes(Level::Remark).map(|text| (Tone::Plain, text)));
     screen.section("Lost or unknown", notes(Level::Loss).map(|text| (Tone::Warning, text)));
@@ -267,7 +275,7 @@ fn check_before(
 
     suppose(&mut snapshot, converted, has_settings);
     let interfaces = check::interfaces(&snapshot, is_installed);
-    Ok(show_comparison(&check::before(&record, snapshot), &interfaces, true, screen))
+    Ok(show_comparison(&check::before(&record, snapshot), &interfaces, Phase::Before, screen))
 }
 
 /// Compares the cluster with the recorded addresses. Returns true if the user has nothing to fix.
@@ -288,7 +296,7 @@ async fn check_after(
 
     screen.line(Tone::Heading, &format!("After the migration, compared with {}", path.display()));
     let interfaces = check::interfaces(&facts.snapshot, facts.running.controller.is_some());
-    let is_good = show_comparison(&check::after(&record, &facts.snapshot), &interfaces, false, screen);
+    let is_good = show_comparison(&check::after(&record, &facts.snapshot), &interfaces, Phase::After, screen);
 
     if let Some((namespace, name)) = &controller {
         let fix = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
@@ -302,9 +310,17 @@ async fn check_after(
     Ok(is_good && controller.is_none())
 }
 
-/// Adds the table and its sum to the screen. Returns true if the user has nothing to fix.
-fn show_comparison(rows: &[Row], interfaces: &[(Severity, String)], is_before: bool, screen: &mut Screen) -> bool {
-    let mut table = Table::new(&["SERVICE", "BEFORE", if is_before { "WITH IRONLB" } else { "NOW" }, "RESULT"]);
+/// Whether a check runs before or after the migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Before,
+    After,
+}
+
+/// Adds the table and its summary to the screen. Returns true if the user has nothing to fix.
+fn show_comparison(rows: &[Row], interfaces: &[(Severity, String)], phase: Phase, screen: &mut Screen) -> bool {
+    let mut table =
+        Table::new(&["SERVICE", "BEFORE", if phase == Phase::Before { "WITH IRONLB" } else { "NOW" }, "RESULT"]);
     for Row { service, before, after, severity, result } in rows {
         table.row(Tone::of(*severity), [service.to_string(), joined(before, ","), joined(after, ","), result.clone()]);
     }
@@ -316,13 +332,13 @@ fn show_comparison(rows: &[Row], interfaces: &[(Severity, String)], is_before: b
     let bad = count(Severity::Error) + interfaces.iter().filter(|(severity, _)| *severity == Severity::Error).count();
     let all = counted(rows.len(), "Service");
     let problems = counted(bad, "problem");
-    let sum = match (bad, is_before) {
-        (0, true) => format!("Checked {all}: addresses and address sharing will not change."),
-        (0, false) => format!("Checked {all}: no address has changed. Announced: {}.", count(Severity::Info)),
-        (_, true) => format!("Checked {all}: fix {problems} before you stop MetalLB."),
-        (_, false) => format!("Checked {all}: fix {problems} before you remove MetalLB."),
+    let summary = match (bad, phase) {
+        (0, Phase::Before) => format!("Checked {all}: addresses and address sharing will not change."),
+        (0, Phase::After) => format!("Checked {all}: no address has changed. Announced: {}.", count(Severity::Info)),
+        (_, Phase::Before) => format!("Checked {all}: fix {problems} before you stop MetalLB."),
+        (_, Phase::After) => format!("Checked {all}: fix {problems} before you remove MetalLB."),
     };
-    screen.paragraph(Tone::good_if(bad == 0), &sum);
+    screen.paragraph(Tone::good_if(bad == 0), &summary);
     bad == 0
 }
 
@@ -360,7 +376,8 @@ mod tests {
 
     #[test]
     fn only_an_error_about_an_interface_fails_the_check() {
-        let is_good = |severity| show_comparison(&[], &[(severity, String::new())], true, &mut Screen::default());
+        let is_good =
+            |severity| show_comparison(&[], &[(severity, String::new())], Phase::Before, &mut Screen::default());
         assert_eq!([Severity::Error, Severity::Warning].map(is_good), [false, true]);
     }
 }

@@ -5,7 +5,7 @@ mod secrets;
 use std::fs::OpenOptions;
 use std::io::{IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use flate2::Compression;
@@ -58,9 +58,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         let mut output = std::io::stdout();
         output.write_all(&archive).and_then(|()| output.flush())?;
     } else {
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
-        let written = file.and_then(|mut file| file.write_all(&archive));
-        written.with_context(|| {
+        create_private_file(&path, &archive).with_context(|| {
             format!("cannot create {}; specify another --file, or - for standard output", path.display())
         })?;
         eprintln!(
@@ -73,6 +71,11 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         eprintln!("The report is incomplete; see left-out.txt. Error 1 of {}: {}", left_out.len(), escaped(first));
     }
     Ok(())
+}
+
+/// Fails if the file exists.
+fn create_private_file(path: &Path, content: &[u8]) -> std::io::Result<()> {
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(content)
 }
 
 /// The name of a file, and its content or why it could not be read.
@@ -114,10 +117,13 @@ async fn read_objects_and_logs(client: &Client, facts: &ClusterFacts) -> Vec<Rea
 
     let mut logs = Vec::new();
     for (name, path, selection) in lists(&namespace) {
+        // No selector finds the EndpointSlices of only the LoadBalancer Services.
         let is_wanted = |object: &Value| name != "endpointslices" || is_of_load_balancer(object, facts);
         let objects = raw::list(client, &path, selection, is_wanted).await;
-        if name == "pods" {
-            logs = objects.iter().flatten().flat_map(logs_of_pod).collect();
+        if name == "pods"
+            && let Ok(pods) = &objects
+        {
+            logs = pods.iter().flat_map(logs_of_pod).collect();
         }
         read.push((format!("objects/{name}.json"), objects.map(Content::Objects)));
     }
@@ -128,14 +134,18 @@ async fn read_objects_and_logs(client: &Client, facts: &ClusterFacts) -> Vec<Rea
     }
 
     for name in facts.snapshot.bgp_confs.values().filter_map(|conf| conf.local_config.as_ref()?.policy.as_ref()) {
-        let object = raw::get(client, &format!("/api/v1/namespaces/{namespace}/configmaps"), name).await;
-        let text = |object: Value| object["data"][POLICY_KEY].as_str().unwrap_or_default().to_owned();
-        read.push(("policy.txt".to_owned(), object.map(text).map(Content::Policy)));
+        read.push(read_policy(client, &namespace, name).await);
     }
 
     let logs = stream::iter(logs).map(|log| read_log(client, &namespace, log));
     read.extend(logs.buffered(PARALLEL_LOGS).collect::<Vec<_>>().await);
     read
+}
+
+async fn read_policy(client: &Client, namespace: &str, name: &str) -> ReadFile {
+    let config_map = raw::get(client, &format!("/api/v1/namespaces/{namespace}/configmaps"), name).await;
+    let text = config_map.map(|object| object["data"][POLICY_KEY].as_str().unwrap_or_default().to_owned());
+    ("policy.txt".to_owned(), text.map(Content::Policy))
 }
 
 /// The lists of the report: name, path and selection. Secrets are never read.

@@ -186,8 +186,11 @@ impl Findings {
                 "fix": reason.fix(),
             })
         });
-        let (tried, connected) =
-            if let Test::Done { tried, connected, .. } = self.test { (tried, connected) } else { (0, 0) };
+
+        let (tried, connected) = match self.test {
+            Test::Done { tried, connected, .. } => (tried, connected),
+            Test::Off | Test::Inside { .. } => (0, 0),
+        };
         json!({
             "healthy": self.is_healthy(),
             "connections": {"tried": tried, "connected": connected, "message": self.test.text()},

@@ -68,17 +68,7 @@ pub(crate) fn selection(selection: ServiceSelection) -> &'static str {
 
 /// What the Service requests: a line for each request, with the field that contains the request.
 pub(crate) fn requests(service: &Service) -> Vec<String> {
-    let source = service.request_source.map(|source| source.to_string()).unwrap_or_default();
-    let mut lines = Vec::new();
-    lines.push(match (&service.requested_unreadable, service.requested.as_slice()) {
-        (Some(text), _) => format!("{text:?}, which is invalid ({source})"),
-        (None, []) if service.request_source.is_some() => format!("any address ({source} is empty)"),
-        (None, []) => {
-            format!("any address (neither annotation {} nor spec.loadBalancerIP)", annotation::ADDRESSES)
-        }
-        (None, requested) => format!("{} ({source})", list(requested)),
-    });
-
+    let mut lines = vec![describe_requested_addresses(service)];
     if let Some(eip) = &service.wanted_eip {
         lines.push(format!("from Eip {eip} (annotation {})", service.eip_annotation()));
     }
@@ -106,6 +96,19 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
     lines
 }
 
+fn describe_requested_addresses(service: &Service) -> String {
+    let source = service.request_source.map(|source| source.to_string()).unwrap_or_default();
+    if let Some(text) = &service.requested_unreadable {
+        format!("{text:?}, which is invalid ({source})")
+    } else if !service.requested.is_empty() {
+        format!("{} ({source})", list(&service.requested))
+    } else if service.request_source.is_some() {
+        format!("any address ({source} is empty)")
+    } else {
+        format!("any address (neither annotation {} nor spec.loadBalancerIP)", annotation::ADDRESSES)
+    }
+}
+
 /// The value of `spec.ipFamilyPolicy`.
 pub(crate) fn family_policy(policy: FamilyPolicy) -> &'static str {
     match policy {
@@ -118,40 +121,39 @@ pub(crate) fn family_policy(policy: FamilyPolicy) -> &'static str {
 /// Which address of one family was searched for, and the result.
 pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
     let family = search.family;
-    let refused = match &search.outcome {
-        Some(Err(cause)) => cause.reason().name(),
-        _ => "",
+    let result = match (&search.sought, &search.outcome) {
+        (Sought::Nothing, _) => why_nothing_is_sought(family, page),
+        (Sought::Requested(address), Some(Err(cause))) => {
+            format!("its request for {address} is refused: {}", cause.reason())
+        }
+        (Sought::Requested(address), _) => format!("its request for {address} is granted"),
+        (Sought::Remembered(address), Some(Err(cause))) => {
+            format!("it waits for {address}, which it held before its status was lost: {}", cause.reason())
+        }
+        (Sought::Remembered(address), _) => {
+            format!("it gets {address} again, which it held before its status was lost")
+        }
+        (Sought::Reserved(address), _) => format!("it gets {address}, which is reserved for it"),
+        (Sought::Shared(address), _) => {
+            format!("it gets {address}, shared with a Service that has the same sharing key")
+        }
+        (Sought::Any, Some(Ok(address))) => format!("it gets {address}"),
+        (Sought::Any, Some(Err(cause))) => format!("it gets no address: {}", cause.reason()),
+        (Sought::Any, None) => "it gets no address".to_owned(),
     };
-    let is_refused = !refused.is_empty();
+    format!("{family}: {result}")
+}
 
-    match search.sought {
-        Sought::Nothing => {
-            let held = page.explanation.verdict.addresses().filter(|address| IpFamily::of(*address) == family);
-            let held: Vec<_> = held.collect();
-            match (held.as_slice(), page.explanation.verdict.unmet.first()) {
-                ([], Some(reason)) => format!("{family}: no Eip is tried: {}", reason.reason()),
-                ([], None) => format!("{family}: no Eip is tried"),
-                (held, _) => format!("{family}: it has {}, so it needs no other address", list(held)),
-            }
-        }
-        Sought::Requested(address) if is_refused => {
-            format!("{family}: its request for {address} is refused: {refused}")
-        }
-        Sought::Requested(address) => format!("{family}: its request for {address} is granted"),
-        Sought::Remembered(address) if is_refused => {
-            format!("{family}: it waits for {address}, which it held before its status was lost: {refused}")
-        }
-        Sought::Remembered(address) => {
-            format!("{family}: it gets {address} again, which it held before its status was lost")
-        }
-        Sought::Reserved(address) => format!("{family}: it gets {address}, which is reserved for it"),
-        Sought::Shared(address) => {
-            format!("{family}: it gets {address}, shared with a Service that has the same sharing key")
-        }
-        Sought::Any => match &search.outcome {
-            Some(Ok(address)) => format!("{family}: it gets {address}"),
-            _ => format!("{family}: it gets no address: {refused}"),
-        },
+fn why_nothing_is_sought(family: IpFamily, page: &Page<'_>) -> String {
+    let verdict = &page.explanation.verdict;
+    let held: Vec<_> = verdict.addresses().filter(|address| IpFamily::of(*address) == family).collect();
+    if !held.is_empty() {
+        return format!("it has {}, so it needs no other address", list(&held));
+    }
+
+    match verdict.unmet.first() {
+        Some(cause) => format!("no Eip is tried: {}", cause.reason()),
+        None => "no Eip is tried".to_owned(),
     }
 }
 

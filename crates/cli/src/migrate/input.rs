@@ -36,10 +36,10 @@ pub(super) fn files(paths: &[PathBuf], notes: &Notes) -> anyhow::Result<Vec<File
             continue;
         }
 
-        let entries = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-        let entries: BTreeSet<PathBuf> = entries.with_context(|| format!("cannot read {}", path.display()))?;
+        let entries = sorted_entries(path).with_context(|| format!("cannot read {}", path.display()))?;
         for entry in entries {
             let name = entry.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+            // An entry with its own -f must not be read twice.
             let is_named = paths.iter().any(|path| path.canonicalize().ok() == entry.canonicalize().ok());
             let is_our_output = super::is_written(&entry.join(OBJECTS));
             if is_named || is_our_output || name.starts_with('.') || name.ends_with(".md") {
@@ -55,6 +55,10 @@ pub(super) fn files(paths: &[PathBuf], notes: &Notes) -> anyhow::Result<Vec<File
         }
     }
     Ok(files)
+}
+
+fn sorted_entries(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
 }
 
 pub(super) fn file(path: &Path) -> anyhow::Result<File> {
@@ -96,16 +100,7 @@ pub(super) async fn running_controller(
 
 /// The objects in MetalLB's namespace. MetalLB ignores those of other namespaces, where tenants may write.
 pub(super) async fn objects(client: &Client, speakers: &[Value], given: Option<&str>) -> anyhow::Result<Vec<Value>> {
-    let mut objects = Vec::new();
-    for (kind, plural, versions) in KINDS {
-        for version in versions {
-            let scope = given.map_or_else(String::new, |namespace| format!("/namespaces/{namespace}"));
-            if let Some(listed) = list(client, kind, &format!("/apis/{version}{scope}/{plural}")).await? {
-                objects.extend(listed);
-                break;
-            }
-        }
-    }
+    let mut objects = list_custom_resources(client, given).await?;
 
     let namespace = match given {
         Some(given) => given.to_owned(),
@@ -117,6 +112,22 @@ pub(super) async fn objects(client: &Client, speakers: &[Value], given: Option<&
 
     let maps = list(client, "ConfigMap", &format!("/api/v1/namespaces/{namespace}/configmaps")).await?;
     objects.extend(maps.into_iter().flatten().filter(is_metallb_config));
+    Ok(objects)
+}
+
+/// Lists each of the [`KINDS`] in the newest version that the cluster has.
+async fn list_custom_resources(client: &Client, namespace: Option<&str>) -> anyhow::Result<Vec<Value>> {
+    let scope = namespace.map_or_else(String::new, |namespace| format!("/namespaces/{namespace}"));
+
+    let mut objects = Vec::new();
+    for (kind, plural, versions) in KINDS {
+        for version in versions {
+            if let Some(listed) = list(client, kind, &format!("/apis/{version}{scope}/{plural}")).await? {
+                objects.extend(listed);
+                break;
+            }
+        }
+    }
     Ok(objects)
 }
 

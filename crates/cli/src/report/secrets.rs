@@ -129,33 +129,45 @@ fn clear_secret_fields(value: &mut Value) {
         items.iter_mut().for_each(clear_secret_fields);
     }
 
-    for (name, field) in value.as_object_mut().into_iter().flatten() {
+    let Value::Object(fields) = value else { return };
+    for (name, field) in fields {
         match name.as_str() {
             PASSWORD | "managedFields" => *field = REMOVED.into(),
-            // kubectl and other tools store whole manifests in their annotations.
-            "annotations" => {
-                for (annotation, value) in field.as_object_mut().into_iter().flatten() {
-                    if !is_ours(annotation) {
-                        *value = REMOVED.into();
-                    }
-                }
-            }
-            "env" => {
-                let variables = field.as_array_mut().into_iter().flatten();
-                for value in variables.filter_map(|variable| variable.get_mut("value")) {
-                    *value = REMOVED.into();
-                }
-            }
-            // An injected container can have a token in its command line.
+            "annotations" => clear_foreign_annotations(field),
+            "env" => clear_variables(field),
             "containers" | "initContainers" | "ephemeralContainers" => {
-                for container in field.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
-                    if !container.get("name").is_some_and(|name| name == "controller" || name == "speaker") {
-                        container.retain(|name, _| name == "name" || name == "image");
-                    }
-                }
+                clear_injected_containers(field);
                 clear_secret_fields(field);
             }
             _ => clear_secret_fields(field),
+        }
+    }
+}
+
+/// kubectl and other tools store whole manifests in their annotations.
+fn clear_foreign_annotations(annotations: &mut Value) {
+    let Value::Object(annotations) = annotations else { return };
+    for (annotation, value) in annotations {
+        if !is_ours(annotation) {
+            *value = REMOVED.into();
+        }
+    }
+}
+
+fn clear_variables(variables: &mut Value) {
+    let Value::Array(variables) = variables else { return };
+    for value in variables.iter_mut().filter_map(|variable| variable.get_mut("value")) {
+        *value = REMOVED.into();
+    }
+}
+
+/// An injected container can have a token in its command line.
+fn clear_injected_containers(containers: &mut Value) {
+    let Value::Array(containers) = containers else { return };
+    for container in containers.iter_mut().filter_map(Value::as_object_mut) {
+        let is_own = container.get("name").is_some_and(|name| name == "controller" || name == "speaker");
+        if !is_own {
+            container.retain(|field, _| field == "name" || field == "image");
         }
     }
 }
