@@ -22,31 +22,32 @@ pub(crate) const MAX_PARTS: usize = ironlb_api::rules::MAX_ADDRESS_PARTS;
 /// An error in a list of addresses, and what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum AddressError {
-    #[error("the text is {0} characters long, and the limit is {MAX_CHARACTERS}: use shorter forms or several Eips")]
+    #[error("the value is {0} characters long, but the limit is {MAX_CHARACTERS}: use shorter forms or several Eips")]
     TooLong(usize),
-    #[error("the list has {0} parts, and the limit is {MAX_PARTS}: use prefixes and ranges, or several Eips")]
+    #[error("the list has {0} entries, but the limit is {MAX_PARTS}: use prefixes and ranges, or several Eips")]
     TooManyParts(usize),
     #[error(
-        "it is empty: expected an address, a prefix such as 192.0.2.0/24, or a range such as 192.0.2.10-192.0.2.20"
+        "the value is empty: expected an address, a prefix such as 192.0.2.0/24, \
+         or a range such as 192.0.2.10-192.0.2.20"
     )]
     Empty,
-    #[error("part {0} of the list is empty: remove the extra comma")]
+    #[error("entry {0} of the list is empty: remove the extra comma")]
     EmptyPart(usize),
     #[error("{} is not an IP address", quoted(.0))]
     NotAnAddress(String),
-    #[error("{} has a zone, which means nothing on another machine: leave out everything from the '%'", quoted(.0))]
+    #[error("{} has a zone ID, which is not supported: remove the '%' and everything after it", quoted(.0))]
     Zone(String),
-    #[error("{} is an IPv4 address in IPv6 form: write {plain}", quoted(text))]
+    #[error("{} is an IPv4 address in IPv6 form: use {plain}", quoted(text))]
     Mapped { text: String, plain: Ipv4Addr },
-    #[error("{} has no valid prefix length: expected 0 to {most}", quoted(text))]
+    #[error("{} has an invalid prefix length: expected 0 to {most}", quoted(text))]
     PrefixLength { text: String, most: u8 },
-    #[error("{} has a netmask instead of a prefix length: write {prefix}", quoted(text))]
+    #[error("{} has a netmask instead of a prefix length: use {prefix}", quoted(text))]
     Mask { text: String, prefix: Prefix },
-    #[error("{} has more than one dash: a range is first-last", quoted(.0))]
+    #[error("{} has more than one dash: expected a range in the form first-last", quoted(.0))]
     ManyDashes(String),
     #[error("{} mixes IPv4 and IPv6: both ends of a range must have the same IP family", quoted(.0))]
     MixedFamilies(String),
-    #[error("the range {first}-{last} is reversed: write {last}-{first}")]
+    #[error("the range {first}-{last} is reversed: use {last}-{first}")]
     Reversed { first: IpAddr, last: IpAddr },
 }
 

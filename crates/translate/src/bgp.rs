@@ -75,9 +75,8 @@ fn check_cni_label(meta: &ObjectMeta, problems: &mut Problems) -> bool {
     let label = names::label::CNI;
     let is_theirs = meta.labels.as_ref().is_some_and(|labels| labels.contains_key(label));
     if is_theirs {
-        let message = format!(
-            "label {label} assigns this object to the CNI plugin: remove the label if ironlb must use the object"
-        );
+        let message =
+            format!("label {label} assigns this object to the CNI plugin: remove the label to let ironlb use it");
         problems.add(&format!("metadata.labels[{label}]"), IssueReason::Ignored, message);
     }
     is_theirs
@@ -126,7 +125,8 @@ mod tests {
         );
         assert_eq!(
             issues[1].message,
-            "it is \"65001\" and spec.config.peerAs (its v1alpha1 name) is \"65002\": ironlb uses the first one, remove the other"
+            "the value \"65001\" overrides \"65002\" in the v1alpha1 field spec.config.peerAs: \
+             remove spec.config.peerAs"
         );
     }
 }

@@ -111,7 +111,7 @@ fn read_address(list: &str, problems: &mut Problems) -> Vec<AddressRange> {
 fn report_host_bits(field: &str, list: &str, problems: &mut Problems) {
     let Some(prefix) = address::prefix_with_host_bits(list) else { return };
     let message = format!(
-        "the host bits of {prefix} are ignored, so it means {}: write {}, or a range",
+        "the host bits of {prefix} are ignored, so it covers {}: use {} or a range",
         AddressRange::prefix(prefix),
         prefix.trunc()
     );
@@ -130,13 +130,13 @@ fn read_gateways(texts: &[String], span: &Pool, is_announced: bool, problems: &m
     let mut gateways: Vec<IpAddr> = Vec::new();
     for (index, text) in texts.iter().enumerate() {
         let field = format!("spec.gateways[{index}]");
-        let Some(gateway) = problems.address(&field, Some(text), "replies follow the routes of the node") else {
+        let Some(gateway) = problems.address(&field, Some(text), "replies use the node's routing table") else {
             continue;
         };
 
         let family = IpFamily::of(gateway);
         if gateway.is_unspecified() || gateway.is_loopback() || gateway.is_multicast() {
-            problems.invalid(&field, format!("{gateway} is not the address of a router"));
+            problems.invalid(&field, format!("{gateway} is not a valid gateway address"));
         } else if gateways.iter().any(|earlier| IpFamily::of(*earlier) == family) {
             problems.invalid(&field, format!("ironlb uses only the first {family} gateway: remove this one"));
         } else {
@@ -148,7 +148,7 @@ fn read_gateways(texts: &[String], span: &Pool, is_announced: bool, problems: &m
             problems.without_effect(
                 &field,
                 !is_announced,
-                "this Eip only allocates, so the nodes have no rules for it",
+                "this Eip only allocates addresses, so the nodes have no routing rules for it",
             );
             gateways.push(gateway);
         }
@@ -173,7 +173,7 @@ fn preferred_nodes(given: &[LabelSelector], is_layer2: bool, problems: &mut Prob
 fn bgp_enabled(bgp: Option<&api::EipBgp>, is_layer2: bool, problems: &mut Problems) -> Option<bool> {
     let bgp = bgp?;
     let is_forgotten = is_layer2 && bgp.enabled.is_none() && *bgp != api::EipBgp::default();
-    problems.without_effect("spec.bgp", is_forgotten, "for Layer 2 and BGP, set spec.bgp.enabled: true");
+    problems.without_effect("spec.bgp", is_forgotten, "to use BGP in addition to Layer 2, set spec.bgp.enabled: true");
     bgp.enabled
 }
 
@@ -185,7 +185,7 @@ fn node_addresses(is_allowed: Option<bool>, include: &[AddressRange], problems: 
 
     let single: BTreeSet<IpAddr> = include.iter().filter(|range| range.size() == 1).map(AddressRange::first).collect();
     if single.is_empty() {
-        let message = "it has no effect on ranges: list the address of the node individually in spec.address";
+        let message = "this setting has no effect on ranges: list the address of the node individually in spec.address";
         problems.add("spec.allowNodeAddresses", IssueReason::Ignored, message.to_owned());
     }
     single
@@ -218,9 +218,7 @@ fn read_quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64
     Some(u64::try_from(limit).unwrap_or_else(|_| {
         problems.invalid(
             "spec.quota.addressesPerNamespace",
-            format!(
-                "{limit} is treated as 0: set the number of addresses per namespace, or remove the field for no limit"
-            ),
+            format!("negative quota {limit} is treated as 0: use 0 or more, or remove the field for no limit"),
         );
         0
     }))
@@ -256,7 +254,7 @@ fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
             let field = metadata::annotation_path(annotation::DEFAULT_EIP);
             problems.invalid(
                 &field,
-                format!("{} does not make this the default Eip: expected true or false", quoted(other)),
+                format!("invalid value {} is treated as false: expected true or false", quoted(other)),
             );
             false
         }
@@ -273,7 +271,7 @@ fn read_sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
         Some(other) => {
             problems.invalid(
                 "spec.sharing",
-                format!("{} is treated as Never: expected Cluster, Namespace or Never", quoted(other)),
+                format!("invalid value {} is treated as Never: expected Cluster, Namespace or Never", quoted(other)),
             );
             Sharing::Never
         }
@@ -287,7 +285,8 @@ fn read_conflict_detection(text: Option<&str>, problems: &mut Problems) -> Confl
         Some("Warn") => ConflictDetection::Warn,
         Some("Disabled") => ConflictDetection::Disabled,
         Some(other) => {
-            let message = format!("{} is treated as Enforce: expected Enforce, Warn or Disabled", quoted(other));
+            let message =
+                format!("invalid value {} is treated as Enforce: expected Enforce, Warn or Disabled", quoted(other));
             problems.invalid("spec.layer2.conflictDetection", message);
             ConflictDetection::Enforce
         }

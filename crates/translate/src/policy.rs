@@ -109,7 +109,7 @@ fn statements(list: &str, names: &[String], file: &File, sets: &Sets, problems: 
     for name in names {
         let Some(policy) = file.policy_definitions.iter().find(|policy| policy.name == *name) else {
             let place = format!("global.apply-policy.config.{list}-policy-list");
-            let problem = format!("there is no policy {} in policy-definitions", quoted(name));
+            let problem = format!("policy {} not found in policy-definitions", quoted(name));
             problems.add(&place, IssueReason::InvalidField, &problem);
             continue;
         };
@@ -124,7 +124,7 @@ fn disposition(word: &str, place: &str, problems: &mut Problems) -> Option<Dispo
         "reject-route" => Some(Disposition::Reject),
         "" | "none" => None,
         other => {
-            let problem = format!("{} is neither accept-route nor reject-route", quoted(other));
+            let problem = format!("invalid value {}: expected accept-route or reject-route", quoted(other));
             problems.add(place, IssueReason::InvalidField, &problem);
             None
         }

@@ -41,7 +41,7 @@ impl Problems {
             && new != old
         {
             let message = format!(
-                "it is {} and {old_field} (its v1alpha1 name) is {}: ironlb uses the first one, remove the other",
+                "the value {} overrides {} in the v1alpha1 field {old_field}: remove {old_field}",
                 quoted(&new.to_string()),
                 quoted(&old.to_string())
             );
@@ -84,7 +84,7 @@ impl Problems {
     pub(crate) fn selector(&mut self, field: &str, given: Option<&LabelSelector>) -> Option<Selector> {
         given.map(|given| {
             selector::read(given).unwrap_or_else(|message| {
-                self.invalid(field, format!("{message}; until this is corrected, the selector selects nothing"));
+                self.invalid(field, format!("{message}; until this is corrected, the selector matches nothing"));
                 Selector::never()
             })
         })
@@ -118,7 +118,7 @@ impl Problems {
     /// Adds an issue if the user set a field that has no effect.
     pub(crate) fn without_effect(&mut self, field: &str, is_set: bool, why: &str) {
         if is_set {
-            self.add(field, IssueReason::Ignored, format!("it has no effect: {why}"));
+            self.add(field, IssueReason::Ignored, format!("this setting has no effect: {why}"));
         }
     }
 }

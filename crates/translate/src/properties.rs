@@ -41,7 +41,7 @@ proptest! {
         });
         let (read, issues) = crate::service(&serde_json::from_value(object).unwrap());
         prop_assert!(are_complete(&issues));
-        prop_assert_eq!(read.requested_unreadable.is_some(), issues.iter().any(|i| i.message.starts_with("the requested address")));
+        prop_assert_eq!(read.requested_unreadable.is_some(), issues.iter().any(|i| i.message.starts_with("invalid address request")));
         prop_assert_eq!(read.ingress.len(), 2);
     }
 

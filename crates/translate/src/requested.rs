@@ -11,7 +11,7 @@ use crate::address::{self, AddressError};
 pub(crate) enum RequestError {
     #[error(transparent)]
     Address(#[from] AddressError),
-    #[error("it requests two {0} addresses: a Service has at most one of each family")]
+    #[error("found two {0} addresses, but a Service can have only one per IP family")]
     TwoOfAFamily(IpFamily),
 }
 
@@ -69,7 +69,7 @@ mod tests {
             ("192.0.2.0/24", "is not an IP address"),
             ("192.0.2.1-192.0.2.9", "is not an IP address"),
             ("any", "\"any\" is not an IP address"),
-            ("::ffff:192.0.2.1", "write 192.0.2.1"),
+            ("::ffff:192.0.2.1", "use 192.0.2.1"),
         ] {
             let message = parse(text).map_err(|problem| problem.to_string());
             assert!(message.as_ref().is_err_and(|message| message.contains(want)), "{text:?}: {message:?}");

@@ -24,7 +24,7 @@ fn requirement(given: &LabelSelectorRequirement) -> Result<Requirement, String> 
 
     let needs_values = matches!(operator, Operator::In | Operator::NotIn);
     if needs_values && given.values.as_ref().is_none_or(Vec::is_empty) {
-        return Err(format!("operator {} of key {} has no values", given.operator, quoted(&given.key)));
+        return Err(format!("operator {} for key {} requires at least one value", given.operator, quoted(&given.key)));
     }
     Ok(Requirement { key: given.key.clone(), operator, values })
 }

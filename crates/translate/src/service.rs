@@ -127,7 +127,7 @@ fn report_unknown_annotation(meta: &ObjectMeta, problems: &mut Problems) {
         problems.without_effect(
             &metadata::annotation_path(name),
             true,
-            &format!("ironlb reads only {}", FOR_USERS.join(", ")),
+            &format!("the supported annotations are {}", FOR_USERS.join(", ")),
         );
     }
 }
@@ -137,7 +137,7 @@ fn is_always_announced(meta: &ObjectMeta, problems: &mut Problems) -> bool {
     // No schema checks an annotation, so the case does not matter.
     let is_always = value.eq_ignore_ascii_case("Always");
     if !is_always && !value.is_empty() {
-        let message = format!("{} is ignored: set it to Always, or remove the annotation", quoted(value));
+        let message = format!("ignoring invalid value {}: set it to Always, or remove the annotation", quoted(value));
         problems.invalid(&metadata::annotation_path(annotation::ANNOUNCE), message);
     }
     is_always

@@ -64,7 +64,7 @@ pub(super) fn report_ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Pro
     problems.without_effect(
         "spec.usingPortForward",
         is_set,
-        "set spec.listenPort of the BgpConf to the port that routers know",
+        "set spec.listenPort of the BgpConf to the port that routers connect to",
     );
 
     if let Some(conf) = &spec.conf {
@@ -79,7 +79,7 @@ pub(super) fn report_ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Pro
     problems.without_effect(
         "spec.timers.config.minimumAdvertisementInterval",
         interval.is_some_and(|text| !matches!(text, "" | "0")),
-        "ironlb sends each change at once, because most changes are nodes that can no longer take traffic",
+        "ironlb sends each change immediately, so that routers stop using a failed node without delay",
     );
 
     for (index, entry) in spec.afi_safis.iter().flatten().enumerate() {
@@ -99,7 +99,7 @@ fn report_ignored_in_peer_conf(conf: &PeerConf, problems: &mut Problems) {
         (
             "peerGroup",
             has_text(conf.peer_group.as_deref()),
-            "ironlb has no peer groups: set the fields of the group in this BgpPeer",
+            "ironlb does not support peer groups: copy the group's settings into this BgpPeer",
         ),
         ("vrf", has_text(conf.vrf.as_deref()), "ironlb does not support VRFs"),
         ("peerType", is_nonzero(conf.peer_type), "a peer is internal if it has the local AS number"),
@@ -116,10 +116,10 @@ fn report_ignored_in_transport(transport: &Transport, problems: &mut Problems) {
         (
             "mtuDiscovery",
             transport.mtu_discovery == Some(true),
-            "the kernel setting net.ipv4.ip_no_pmtu_disc decides this",
+            "the kernel setting net.ipv4.ip_no_pmtu_disc controls path MTU discovery",
         ),
         ("remoteAddress", has_text(transport.remote_address.as_deref()), "ironlb uses spec.conf.neighborAddress"),
-        ("tcpMss", is_nonzero(transport.tcp_mss), "the kernel finds the MSS of the path itself"),
+        ("tcpMss", is_nonzero(transport.tcp_mss), "the kernel determines the MSS automatically"),
     ] {
         problems.without_effect(&format!("spec.transport.{field}"), is_set, why);
     }
@@ -132,12 +132,12 @@ pub(super) fn report_ignored_in_graceful_restart(field: &str, given: &api::Grace
         (
             "deferralTime",
             is_nonzero(given.deferral_time),
-            "ironlb uses no received routes, so it does not wait for them",
+            "ironlb does not use received routes, so it does not wait for them",
         ),
         (
             "staleRoutesTime",
             is_nonzero(given.stale_routes_time),
-            "ironlb keeps no received routes; restartTime sets how long the router keeps ours",
+            "ironlb does not keep received routes; restartTime sets how long the router keeps ironlb's routes",
         ),
         ("peerRestartTime", is_nonzero(given.peer_restart_time), "the router sends this value"),
         (

@@ -46,7 +46,7 @@ pub(super) fn local_config(spec: &api::BgpConfSpec, problems: &mut Problems) -> 
 
 /// A BGP identifier is any number except 0, written as an IPv4 address (RFC 6286 section 2.1).
 fn read_router_id(text: Option<&str>, problems: &mut Problems) -> Option<Ipv4Addr> {
-    const INSTEAD: &str = "each node's first IPv4 InternalIP is its router ID";
+    const INSTEAD: &str = "each node uses its first IPv4 InternalIP as its router ID";
     match problems.address("spec.routerId", text, INSTEAD)? {
         IpAddr::V4(id) if !id.is_unspecified() => Some(id),
         other => {
@@ -69,7 +69,7 @@ fn read_listen_port(given: Option<i64>, problems: &mut Problems) -> Option<u16> 
             "spec.listenPort",
             Some(port),
             1..=u16::MAX,
-            "the speakers only open connections and do not listen",
+            "the speakers do not accept incoming connections",
         ),
     }
 }

@@ -167,14 +167,16 @@ fn read_peer_as(number: Option<Asn>, dynamic: Option<&str>, problems: &mut Probl
     }
 
     let Some(word) = dynamic else {
-        problems
-            .invalid("spec.conf.peerAs", "the peer's AS number is missing; without it there is no session".to_owned());
+        problems.invalid("spec.conf.peerAs", "the peer's AS number is missing, so no session is started".to_owned());
         return None;
     };
     if word != "External" {
         problems.invalid(
             DYNAMIC,
-            format!("invalid value {}: expected External; until this is corrected, there is no session", quoted(word)),
+            format!(
+                "invalid value {}: expected External; until this is corrected, no session is started",
+                quoted(word)
+            ),
         );
         return None;
     }
@@ -186,8 +188,11 @@ fn default_gateway(word: &str, interface: Option<InterfaceName>, problems: &mut 
         "DefaultGateway" => IpFamily::V4,
         "DefaultGatewayV6" => IpFamily::V6,
         _ => {
-            let message =
-                format!("{} is neither DefaultGateway nor DefaultGatewayV6, so there is no session", quoted(word));
+            let message = format!(
+                "invalid value {}: expected DefaultGateway or DefaultGatewayV6; \
+                 until this is corrected, no session is started",
+                quoted(word)
+            );
             problems.invalid(DISCOVERY, message);
             return None;
         }
@@ -225,19 +230,19 @@ fn read_neighbor(
 
     if address.is_none() {
         if interface.is_none() {
-            problems.invalid(ADDRESS, "the peer's address is missing; without it there is no session".to_owned());
+            problems.invalid(ADDRESS, "the peer's address is missing, so no session is started".to_owned());
         }
         return interface.map(Neighbor::Interface);
     }
 
-    let address = problems.address(ADDRESS, address, "there is no session")?;
+    let address = problems.address(ADDRESS, address, "no session is started")?;
     neighbor_at(address, interface).map_err(|message| problems.invalid(ADDRESS, message)).ok()
 }
 
 /// Fails if the address is not unicast, or if it is link-local and has no interface.
 fn neighbor_at(address: IpAddr, interface: Option<InterfaceName>) -> Result<Neighbor, String> {
     if address.is_unspecified() || address.is_multicast() {
-        return Err(format!("{address} is not the address of a host: use the address of the peer"));
+        return Err(format!("{address} is not a unicast address: use the address of the peer"));
     }
     match address {
         IpAddr::V6(address) if address.is_unicast_link_local() => match interface {
@@ -257,12 +262,13 @@ fn read_password(
     let plain = plain.filter(|text| !text.is_empty());
     if let Some(PasswordSecretRef { name, key }) = secret {
         let Some(name) = name.clone().filter(|name| !name.is_empty()) else {
-            let message = "the name of the Secret is missing; until this is corrected, there is no session".to_owned();
+            let message =
+                "the name of the Secret is missing; until this is corrected, no session is started".to_owned();
             problems.invalid("spec.passwordSecretRef.name", message);
             return Err(Reported);
         };
         if plain.is_some() {
-            let message = "ironlb uses spec.passwordSecretRef: remove the plain text password".to_owned();
+            let message = "spec.passwordSecretRef takes precedence: remove the plain text password".to_owned();
             problems.add("spec.conf.authPassword", IssueReason::Ignored, message);
         }
         let key = key.clone().filter(|key| !key.is_empty());
@@ -272,14 +278,15 @@ fn read_password(
     match plain {
         Some(text) if text.len() > MAX_PASSWORD => {
             let message = format!(
-                "it has {} bytes, and the limit is {MAX_PASSWORD}; until this is corrected, there is no session",
+                "the password is {} bytes long, but the limit is {MAX_PASSWORD}; \
+                 until this is corrected, no session is started",
                 text.len()
             );
             problems.invalid("spec.conf.authPassword", message);
             Err(Reported)
         }
         Some(text) => {
-            let message = "every user with read access to BgpPeers can read this password: \
+            let message = "anyone with read access to BgpPeers can read this password: \
                            move it to a Secret and set spec.passwordSecretRef";
             problems.add("spec.conf.authPassword", IssueReason::ClearTextPassword, message.to_owned());
             Ok(Some(Password::Plain(text.to_owned())))
@@ -298,7 +305,7 @@ fn read_source_address(
         return Ok(None);
     }
 
-    let own = problems.address(FIELD, text, "there is no session").ok_or(Reported)?;
+    let own = problems.address(FIELD, text, "no session is started").ok_or(Reported)?;
     if let Some(peer @ (Neighbor::Address(_) | Neighbor::DefaultGateway { .. })) = neighbor
         && own.is_ipv4() != peer.is_ipv4()
     {
@@ -321,7 +328,7 @@ fn read_source_interface(
         return Ok(None);
     }
     if matches!(neighbor, Some(Neighbor::LinkLocal { .. } | Neighbor::Interface(_))) {
-        problems.without_effect(FIELD, true, "a link-local session uses spec.conf.neighborInterface; remove it");
+        problems.without_effect(FIELD, true, "a link-local session uses spec.conf.neighborInterface instead");
         return Ok(None);
     }
 
@@ -330,7 +337,7 @@ fn read_source_interface(
         // No packet of a LAN arrives on `lo`, but it is the usual place for a routed address.
         Err(interface::InterfaceError::Loopback) => Ok(Some(text.into())),
         Err(problem) => {
-            problems.invalid(FIELD, format!("{problem}; until this is corrected, there is no session"));
+            problems.invalid(FIELD, format!("{problem}; until this is corrected, no session is started"));
             Err(Reported)
         }
     }
@@ -352,7 +359,7 @@ fn read_distance(multihop: Option<&EbgpMultihop>, security: Option<&TtlSecurity>
     };
 
     if ttl.is_some() {
-        let message = "ironlb uses spec.ttlSecurity, which also sets the TTL: remove one of them".to_owned();
+        let message = "spec.ttlSecurity also sets the TTL and takes precedence: remove one of them".to_owned();
         problems.add("spec.ebgpMultihop", IssueReason::Ignored, message);
     }
     let hops = problems.number("spec.ttlSecurity.hops", hops, 1..=254, "ironlb uses 1 (a neighbor on the same link)");
@@ -419,7 +426,7 @@ fn read_families(
     }
 
     if read.is_empty() {
-        let message = "none of the families is supported, so there is no session".to_owned();
+        let message = "none of the families is supported, so no session is started".to_owned();
         problems.invalid("spec.afiSafis", message);
     }
     read

@@ -49,7 +49,7 @@ pub(crate) fn routes(given: Option<&api::EipBgp>, problems: &mut Problems) -> Ro
         aggregation_v4: length_v4.filter(|length| *length < 32),
         aggregation_v6: length_v6.filter(|length| *length < 128),
         local_pref: problems.number("spec.bgp.localPref", *local_pref, 0..=u32::MAX, "ironlb uses the default"),
-        med: problems.number("spec.bgp.med", *med, 0..=u32::MAX, "none is sent"),
+        med: problems.number("spec.bgp.med", *med, 0..=u32::MAX, "no MED is sent"),
         communities: read_set("spec.bgp.communities", communities.as_deref(), problems, community),
         large_communities: read_set(
             "spec.bgp.largeCommunities",

@@ -67,9 +67,11 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
 fn reservee(namespace: Option<&str>, name: Option<&str>, labels: Option<&LabelSelector>) -> Result<Reservee, String> {
     match (non_blank(namespace), non_blank(name), labels) {
         (Some(namespace), Some(name), None) => Ok(Reservee::Service(ServiceId::new(namespace, name))),
-        (None, Some(_), None) => Err("a name without a namespace does not identify a Service: add namespace".into()),
-        (_, Some(_), Some(_)) => Err("it has both name and serviceSelector: remove one of them".into()),
-        (_, None, None) => Err("it does not identify a Service: add namespace and name, or serviceSelector".into()),
+        (None, Some(_), None) => Err("the reservation has a name but no namespace: add namespace".into()),
+        (_, Some(_), Some(_)) => Err("the reservation has both name and serviceSelector: remove one of them".into()),
+        (_, None, None) => {
+            Err("the reservation does not identify a Service: add namespace and name, or serviceSelector".into())
+        }
         (namespace, None, Some(labels)) => {
             Ok(Reservee::Selected { namespace: namespace.map(Into::into), selector: selector::read(labels)? })
         }

@@ -104,7 +104,7 @@ fn bgp_is_enabled_by_the_protocol_or_by_its_field() {
 #[test]
 fn an_invalid_field_is_reported_and_gives_no_address_away() {
     let (bad, issues) = read(json!({"address": "192.0.2.9-192.0.2.1"}));
-    assert_eq!(issues, ["spec.address: the range 192.0.2.9-192.0.2.1 is reversed: write 192.0.2.1-192.0.2.9"]);
+    assert_eq!(issues, ["spec.address: the range 192.0.2.9-192.0.2.1 is reversed: use 192.0.2.1-192.0.2.9"]);
     assert!(bad.pool.ranges().is_empty() && bad.span.ranges().is_empty());
 
     let (bad, issues) = read(json!({"address": "192.0.2.0/30", "exclude": ["192.0.2.1", "192.0.2.300"]}));
@@ -132,7 +132,10 @@ fn an_invalid_field_is_reported_and_gives_no_address_away() {
     ] {
         let (read, issues) = read(json!({"address": "192.0.2.1", "layer2": {"conflictDetection": word}}));
         assert_eq!((read.conflict_detection, issues.len()), (want, problems), "{word:?}: {issues:?}");
-        assert!(issues.iter().all(|issue| issue.starts_with("spec.layer2.conflictDetection: \"warn\"")), "{issues:?}");
+        assert!(
+            issues.iter().all(|issue| issue.starts_with("spec.layer2.conflictDetection: invalid value \"warn\"")),
+            "{issues:?}"
+        );
     }
 
     let (bad, issues) = read(json!({"address": "192.0.2.1", "sharing": "Everyone",
@@ -181,17 +184,27 @@ fn an_invalid_reservation_is_reported_and_blocks_its_address() {
     let web = |address: &str| json!({"address": address, "namespace": "shop", "name": "web"});
     for (entry, message, reservee_is_known, withholds) in [
         (web("192.0.2.300"), "[1].address: \"192.0.2.300\" is not an IP address; until", true, true),
-        (json!({"namespace": "shop", "name": "web"}), "[1].address: it is empty", true, true),
+        (json!({"namespace": "shop", "name": "web"}), "[1].address: the value is empty", true, true),
         (web("198.51.100.1"), "[1].address: this Eip does not allocate 198.51.100.1", true, false),
         (web("192.0.2.6-192.0.2.9"), "[1].address: this Eip does not allocate 192.0.2.8-192.0.2.9", true, false),
         (web("192.0.2.2"), "[1].address: this Eip does not allocate 192.0.2.2", true, false),
         (web("192.0.2.0-192.0.2.1"), "[1].address: 192.0.2.1 is also in spec.reservations[0]", true, false),
-        (json!({"address": "192.0.2.3"}), "[1]: it does not identify a Service", false, false),
-        (json!({"address": "192.0.2.3", "namespace": "shop"}), "[1]: it does not identify a Service", false, false),
-        (json!({"address": "192.0.2.3", "name": "web"}), "[1]: a name without a namespace", false, false),
+        (json!({"address": "192.0.2.3"}), "[1]: the reservation does not identify a Service", false, false),
+        (
+            json!({"address": "192.0.2.3", "namespace": "shop"}),
+            "[1]: the reservation does not identify a Service",
+            false,
+            false,
+        ),
+        (
+            json!({"address": "192.0.2.3", "name": "web"}),
+            "[1]: the reservation has a name but no namespace",
+            false,
+            false,
+        ),
         (
             json!({"address": "192.0.2.3", "namespace": "n", "name": "web", "serviceSelector": {}}),
-            "[1]: it has both name and serviceSelector",
+            "[1]: the reservation has both name and serviceSelector",
             false,
             false,
         ),
@@ -219,7 +232,10 @@ fn an_invalid_reservation_is_reported_and_blocks_its_address() {
 fn an_invalid_quota_gives_no_address_away() {
     let (bad, issues) = read(json!({"address": "192.0.2.1", "quota": {"addressesPerNamespace": -1}}));
     assert_eq!(bad.addresses_per_namespace, Some(0));
-    assert!(issues[0].starts_with("spec.quota.addressesPerNamespace: -1 is treated as 0: "), "{issues:?}");
+    assert!(
+        issues[0].starts_with("spec.quota.addressesPerNamespace: negative quota -1 is treated as 0: "),
+        "{issues:?}"
+    );
     let (fine, issues) = read(json!({"address": "192.0.2.1", "quota": {}}));
     assert_eq!((fine.addresses_per_namespace, issues.len()), (None, 0));
 }

@@ -112,7 +112,7 @@ fn match_option(word: &str) -> Result<MatchOption, String> {
 }
 
 fn find_set<T: Clone>(sets: &BTreeMap<String, T>, name: &str) -> Result<T, String> {
-    sets.get(name).cloned().ok_or_else(|| format!("set {} is missing or has an error", quoted(name)))
+    sets.get(name).cloned().ok_or_else(|| format!("set {} is undefined or invalid", quoted(name)))
 }
 
 fn actions(given: &BgpActions) -> Result<Vec<RouteAction>, String> {
@@ -146,7 +146,8 @@ fn actions(given: &BgpActions) -> Result<Vec<RouteAction>, String> {
         "" => (),
         "self" => all.push(RouteAction::NextHop(None)),
         text => {
-            let address = text.parse().map_err(|_| format!("{} is neither self nor an address", quoted(text)))?;
+            let address =
+                text.parse().map_err(|_| format!("invalid next hop {}: expected self or an address", quoted(text)))?;
             all.push(RouteAction::NextHop(Some(address)));
         }
     }

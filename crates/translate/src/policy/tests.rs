@@ -171,8 +171,8 @@ fn a_file_with_an_error_is_rejected() {
         ("route-disposition", "route-dispositon", "route-dispositon: unknown key"),
         ("default-export-policy", "default-exprt-policy", "default-exprt-policy: unknown key"),
         ("[global.apply-policy.config]", "[globl.apply-policy.config]", "globl: unknown key"),
-        ("[\"tag\"]", "[\"tag\", \"none\"]", "export-policy-list: there is no policy \"none\""),
-        ("reject-route", "drop", "neither accept-route nor reject-route"),
+        ("[\"tag\"]", "[\"tag\", \"none\"]", "export-policy-list: policy \"none\" not found"),
+        ("reject-route", "drop", "expected accept-route or reject-route"),
     ] {
         let text = WHOLE.replacen(from, to, 1);
         assert_ne!(text, WHOLE, "{from}");

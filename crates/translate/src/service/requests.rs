@@ -121,7 +121,7 @@ fn read_addresses(
     match requested::parse(text) {
         Ok(requested) => service.requested = requested,
         Err(message) => {
-            problems.invalid(&field(source), format!("the requested address cannot be read: {message}"));
+            problems.invalid(&field(source), format!("invalid address request: {message}"));
             service.requested_unreadable = Some(cut(text, MAX_REQUEST).to_owned());
         }
     }

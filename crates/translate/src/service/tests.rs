@@ -156,7 +156,7 @@ fn an_issue_names_the_service_the_field_and_the_correction() {
     assert_eq!(
         said,
         [
-            "Service shop/web: metadata.annotations[eip.openelb.kubesphere.io/v1alpha1]: the requested address cannot be read: \
+            "Service shop/web: metadata.annotations[eip.openelb.kubesphere.io/v1alpha1]: invalid address request: \
              \"192.0.2.0/24\" is not an IP address",
             "Service shop/web: metadata.annotations[protocol.openelb.kubesphere.io/v1alpha1]: ignoring invalid protocol \
              \"ospf\": expected bgp, layer2 or vip",
