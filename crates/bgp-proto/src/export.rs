@@ -22,10 +22,10 @@ pub enum Withheld {
     #[error("the session does not carry this address family")]
     Family,
     /// This node has no address that can be the next hop.
-    #[error("this node has no address that can be the next hop")]
+    #[error("this node has no usable next hop address")]
     NoNextHop,
     /// Next hop and prefix have different address families, and the peer does not accept this.
-    #[error("next hop and prefix have different address families, and the peer does not accept this")]
+    #[error("the peer does not accept a next hop from a different address family than the prefix")]
     NextHopFamily,
     /// Attributes and one prefix together are longer than the longest message of the session.
     #[error("the attributes do not fit into a message")]

@@ -41,7 +41,7 @@ pub enum DownReason {
     #[error("hold timer expired")]
     HoldTimerExpired,
     /// The peer does not read our messages (RFC 9687).
-    #[error("send hold timer expired: the peer does not read")]
+    #[error("send hold timer expired: the peer is not reading messages")]
     SendHoldTimerExpired,
     /// The header of a message is invalid.
     #[error("{0}")]
@@ -67,7 +67,7 @@ pub enum DownReason {
         state: State,
     },
     /// There were two connections to the peer, and this one was closed.
-    #[error("closed, because another connection to the peer exists")]
+    #[error("closed because another connection to the peer exists")]
     Collision,
     /// The BFD session failed.
     #[error("BFD is down")]

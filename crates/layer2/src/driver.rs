@@ -159,7 +159,7 @@ impl Driver {
             }
             readable = self.wait_for_frames(&link);
         }
-        info!(iface = %self.interface, "stopped answering");
+        info!(iface = %self.interface, "stopped answering ARP and NDP requests");
     }
 
     fn raise_priority(&self) {
@@ -255,7 +255,7 @@ impl Driver {
         let bound_index = binding.and_then(|binding| binding.index);
         let is_bound = facts.is_some_and(|facts| bound_index == Some(facts.index));
         if !link.sockets.is_empty() && !is_bound {
-            info!(iface = %self.interface, "interface was removed, renamed or created again");
+            info!(iface = %self.interface, "interface was removed, renamed or recreated");
             self.close_sockets(link);
         }
 
@@ -306,7 +306,7 @@ impl Driver {
     fn update_filters(&self, link: &Link) {
         for socket in link.sockets.values() {
             if let Err(error) = socket.set_filter(self.floods.flooders()) {
-                warn!(iface = %self.interface, %error, "cannot change the filter of a packet socket");
+                warn!(iface = %self.interface, %error, "cannot update the packet socket filter");
             }
         }
     }
@@ -355,7 +355,7 @@ impl Driver {
             // The interface may be up again before this thread reads the change.
             self.machine.handle_input(now(), Input::SetLink { up: false });
         } else {
-            warn!(iface = %self.interface, %error, "cannot receive");
+            warn!(iface = %self.interface, %error, "cannot receive frames; reopening the sockets");
             self.close_sockets(link);
             link.retry_at = Some(now() + link.backoff.failed());
         }
@@ -401,7 +401,7 @@ impl Driver {
             }
             (Err(error), _) => {
                 self.counters.send_failed.add_one();
-                debug!(iface = %self.interface, vip = %purpose.vip(), %error, "cannot send");
+                debug!(iface = %self.interface, vip = %purpose.vip(), %error, "cannot send a frame");
             }
         }
     }

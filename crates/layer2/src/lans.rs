@@ -285,7 +285,7 @@ impl Listener {
             let hosts = self.floods.flooders().iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
             debug!(hosts, "the list of flooding hosts has changed");
             if let Err(error) = self.socket.get_ref().set_filter(self.floods.flooders()) {
-                warn!(%error, "cannot change the filter of a packet socket");
+                warn!(%error, "cannot update the packet socket filter");
             }
         }
 

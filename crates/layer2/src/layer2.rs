@@ -44,14 +44,14 @@ pub enum StartError {
 #[derive(Debug, thiserror::Error)]
 pub enum SetError {
     /// The next call tries again.
-    #[error("cannot start answering on {interface}")]
+    #[error("cannot start the ARP/NDP responder on {interface}")]
     Start {
         interface: InterfaceName,
         #[source]
         source: std::io::Error,
     },
     /// A bug in ironlb. No vip is answered on this interface until the next call starts a new thread.
-    #[error("the thread that answers on {interface} has ended")]
+    #[error("the ARP/NDP responder thread for {interface} exited unexpectedly")]
     Ended { interface: InterfaceName },
 }
 

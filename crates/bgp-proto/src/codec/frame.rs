@@ -106,9 +106,9 @@ pub struct Frame<'a> {
 pub enum HeaderError {
     #[error("the marker in the message header is not all ones")]
     NotSynchronized,
-    #[error("the message header has the invalid length {0}")]
+    #[error("invalid length {0} in the message header")]
     BadLength(u16),
-    #[error("the message header has the unknown type {0}")]
+    #[error("unknown type {0} in the message header")]
     BadType(u8),
 }
 

@@ -35,7 +35,7 @@ pub enum OpenError {
     Malformed,
     #[error("the peer's OPEN has BGP version {0}, but ironlb only supports version 4")]
     Version(u8),
-    #[error("the peer's OPEN has the unknown optional parameter {0}")]
+    #[error("the peer's OPEN has an unsupported optional parameter (type {0})")]
     Parameter(u8),
 }
 

@@ -30,7 +30,7 @@ pub struct RouteRefresh {
 
 /// The length of a ROUTE-REFRESH does not match its subtype.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a ROUTE-REFRESH has the invalid length {}", message.len())]
+#[error("invalid ROUTE-REFRESH message length {}", message.len())]
 pub struct RefreshError {
     message: Vec<u8>,
 }

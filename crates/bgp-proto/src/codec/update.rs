@@ -38,7 +38,7 @@ pub enum AttributeFault {
     Repeated,
     #[error("is missing")]
     Missing,
-    #[error("is not allowed from another autonomous system")]
+    #[error("is not allowed from an external peer")]
     FromExternal,
 }
 
@@ -72,15 +72,15 @@ pub enum UpdateError {
     #[error("the UPDATE has inconsistent length fields")]
     Lengths,
     /// The UPDATE has MP_REACH_NLRI or MP_UNREACH_NLRI twice.
-    #[error("the UPDATE has attribute {0} twice")]
+    #[error("duplicate attribute {0} in the UPDATE")]
     Repeated(u8),
     /// MP_REACH_NLRI or MP_UNREACH_NLRI is invalid, so its prefixes are unknown.
-    #[error("attribute {attribute} of the UPDATE cannot be read")]
+    #[error("malformed attribute {attribute} in the UPDATE")]
     Multiprotocol { attribute: u8, bytes: Vec<u8> },
     /// The attribute is marked as well-known, but ironlb does not know it.
-    #[error("the UPDATE has the unknown well-known attribute {attribute}")]
+    #[error("unrecognized well-known attribute {attribute} in the UPDATE")]
     WellKnown { attribute: u8, bytes: Vec<u8> },
-    #[error("a prefix in the UPDATE cannot be read")]
+    #[error("malformed prefix in the UPDATE")]
     Network,
     /// The routes should count as withdrawn, but the UPDATE announces none.
     #[error("attribute {} of the UPDATE is invalid, and there is no prefix to withdraw", .0.attribute)]
