@@ -1,17 +1,17 @@
-# You must set image.repository. The other defaults fit most clusters. A cluster can have only one ironlb: the names of its objects
+# You must set image.repository. The other defaults suit most clusters. A cluster can have only one ironlb: the names of its objects
 # are fixed, so Helm refuses a second one.
 
 image:
-  # Required: ironlb has no public image yet. README.md says how to build the image and load it on the nodes. The name is then
+  # Required: ironlb has no public image yet. README.md explains how to build the image and load it on the nodes. The name is then
   # localhost/ironlb/ironlb.
   repository: ""
-  # If empty: the chart's appVersion.
+  # The image tag. Defaults to the chart's appVersion.
   tag: ""
-  # For example sha256:0123... If set, nodes run only the image with this digest, whatever the tag is. Change it with each upgrade.
+  # For example sha256:0123... If set, nodes run only the image with this digest, regardless of the tag. Change it with each upgrade.
   digest: ""
-  # When a node fetches the image: Always, IfNotPresent or Never.
+  # The image pull policy: Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
-# Secrets in the release's namespace, for a registry that needs a password: [{name: registry}]
+# Secrets in the release's namespace, for a registry that requires authentication: [{name: registry}]
 imagePullSecrets: []
 
 # Labels for all objects of the chart, and for its pods. They do not replace the chart's own labels. The CRDs do not get them.
@@ -23,41 +23,41 @@ commonAnnotations: {}
 # Service cannot be changed, so a list also takes over the classes of a former load balancer: `[ironlb.io/ironlb, io.cilium/l2-announcer]`.
 loadBalancerClass: ironlb.io/ironlb
 # Which Services without a class ironlb serves. `annotated`: those with the annotation lb.kubesphere.io/v1alpha1: ironlb or openelb. `all`: every
-# Service of type LoadBalancer. If another load balancer serves Services without a class, ironlb gives them no new address.
-# A change of this value or of the class takes no address from a Service.
+# Service of type LoadBalancer. If another load balancer serves Services without a class, ironlb does not allocate new addresses to them.
+# Changing this value or the class never removes an address from a Service.
 serviceSelection: all
 # The namespaces in which ironlb looks for OpenELB and other load balancers. It also looks in its own. List only namespaces in which
 # no tenant can create objects, and which no tenant can create.
 otherLoadBalancerNamespaces: [openelb-system, metallb-system, purelb, purelb-system, cilium, kube-system]
 
-# Eips by name, each with `spec`, and if you want `labels` and `annotations`: `{pool: {spec: {address: 192.0.2.0/28, protocol: layer2}}}`.
-# A hook applies them after the CRDs. They stay if you remove them here, and after `helm uninstall`. docs/gitops.md has the rules.
+# Eips by name, each with `spec`, and optionally `labels` and `annotations`: `{pool: {spec: {address: 192.0.2.0/28, protocol: layer2}}}`.
+# A hook applies them after the CRDs. They are kept if you remove them here, and after `helm uninstall`. See docs/gitops.md.
 eips: {}
 # The BgpConf, in the same form but without a name: `{spec: {as: 50000}}`.
 bgpConf: {}
 # BgpPeers by name, in the same form. A password must be in a Secret.
 bgpPeers: {}
 
-# The format of the logs: json or text.
+# The log format: json or text.
 logFormat: json
-# The level of the logs: error, warn, info, debug or trace; or a filter such as `info,ironlb_layer2=debug`.
+# The log level: error, warn, info, debug or trace; or a filter such as `info,ironlb_layer2=debug`.
 logLevel: info
 
 crds:
-  # Installs the CRDs before an install or an upgrade. They replace OpenELB's, but never newer ones of ironlb. `helm uninstall` does not
-  # delete the CRDs and your Eips. Set it to false only if you apply the files in crds/ yourself.
+  # Installs the CRDs before an install or an upgrade. They replace OpenELB's CRDs, but never newer ironlb CRDs. `helm uninstall` does not
+  # delete the CRDs or your Eips. Set it to false only if you apply the files in crds/ yourself.
   apply: true
 
-# Adds Eips, BgpConfs and Speakers to the cluster's roles view, edit and admin. `kubectl ironlb status` and `kubectl ironlb explain`
+# Adds Eips, BgpConfs and Speakers to the default ClusterRoles view, edit and admin. `kubectl ironlb status` and `kubectl ironlb explain`
 # read them. BgpPeers are not included, because they may contain passwords.
 aggregateToView: true
 
-# Required on Kubernetes 1.23 to 1.29: installs ironlb without the admission policies that limit its tokens. docs/security.md says what is
-# lost. From 1.30 on, this value has no effect.
+# Required on Kubernetes 1.23 to 1.29: installs ironlb without the admission policies that limit its tokens. See docs/security.md for the
+# risks. On 1.30 and later, this value has no effect.
 allowMissingAdmissionPolicies: false
 
-# An admission policy that refuses new entries in spec.externalIPs of Services. Enable it in a cluster with tenants: with such an entry, a
-# tenant can take the traffic for any address (CVE-2020-8554). Entries that exist stay.
+# An admission policy that rejects new entries in spec.externalIPs of Services. Enable it in a cluster with tenants: with such an entry, a
+# tenant can intercept the traffic for any address (CVE-2020-8554). Existing entries are not affected.
 externalIPsPolicy:
   # Installs the policy.
   enabled: false
@@ -69,9 +69,9 @@ externalIPsPolicy:
 networkPolicy:
   # Installs the policies.
   enabled: false
-  # The ports of the Service `kubernetes` and of the API server itself. `kubectl get endpointslice kubernetes` shows the second.
+  # The ports of the Service `kubernetes` and of the API server itself. `kubectl get endpointslice kubernetes` shows the latter.
   apiServerPorts: [443, 6443]
-  # Who may read the controller's metrics, in the form of `from` in a NetworkPolicy. If empty: everybody.
+  # Who may read the controller's metrics, in the form of `from` in a NetworkPolicy. If empty, all sources are allowed.
   metricsFrom: []
 
 openshift:
@@ -80,17 +80,17 @@ openshift:
   enabled: false
 
 controller:
-  # One replica is the leader and works. The others wait.
+  # The number of controller replicas. One is the leader, and the others are on standby.
   replicas: 2
-  # Address and port of /metrics for Prometheus. Empty: no metrics.
+  # Address and port of /metrics for Prometheus. Leave empty to disable metrics.
   metricsAddress: ":7487"
-  # More arguments of the process.
+  # Additional command-line arguments.
   extraArgs: []
-  # More environment variables of the controller and the hooks, in the form of `env` in a container.
+  # Additional environment variables for the controller and the hooks, in the form of `env` in a container.
   extraEnv: []
   # The PriorityClass of the pods.
   priorityClassName: system-cluster-critical
-  # The resources of the controller and the hooks. No limits by default: a controller that is killed for memory allocates no addresses.
+  # The resources of the controller and the hooks. No limits by default: an OOM-killed controller cannot allocate addresses.
   resources:
     requests: {cpu: 20m, memory: 32Mi}
   # The labels of the nodes on which the controller and the hooks may run.
@@ -100,21 +100,21 @@ controller:
     - {key: CriticalAddonsOnly, operator: Exists}
     - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
     - {key: node-role.kubernetes.io/master, operator: Exists, effect: NoSchedule}
-  # If empty: the replicas run on different nodes if possible.
+  # The affinity of the pods. If empty, the replicas run on different nodes if possible.
   affinity: {}
-  # More annotations of the pods.
+  # Additional pod annotations.
   podAnnotations: {}
-  # More labels of the pods.
+  # Additional pod labels.
   podLabels: {}
 
 speaker:
-  # The time between two hellos of a speaker on a LAN, from 50ms to 500ms.
+  # The interval between a speaker's hello messages on a LAN, from 50ms to 500ms.
   helloInterval: 100ms
-  # If this number of a node's hellos is missing (3 to 50) and its kernel does not answer, other nodes take its addresses.
+  # The number of missed hellos (3 to 50) after which a node's addresses fail over, provided that its kernel does not respond either.
   helloMultiplier: 3
-  # The most addresses that a node announces in a second on each interface, in Layer 2. Lower it if a switch limits ARP.
+  # The maximum number of Layer 2 addresses that a node announces per second on each interface. Lower it if a switch rate-limits ARP.
   announceRate: 500
-  # A node repeats its gratuitous ARP after this time, such as 30s, 5m or 1h, for routers that forget idle addresses. 0s is never.
+  # How often a node repeats its gratuitous ARP, such as 30s, 5m or 1h, for routers that forget idle addresses. 0s disables this.
   announceRefresh: 0s
   # What the node label node.kubernetes.io/exclude-from-external-load-balancers does. `lastResort`: a node that gets the label hands its
   # addresses over. It takes an address only if no other node can. `strict`: it hands its addresses over and never
@@ -122,22 +122,22 @@ speaker:
   # kubeadm labels every control-plane node.
   excludeLabel: lastResort
   # After a boot, a node waits for the health check of kube-proxy and then for this time (0s to 600s, or 1m to 10m) before it advertises by BGP.
-  # It waits only with addresses that other nodes advertise. Raise the value if your network plugin needs longer to forward traffic.
+  # The delay applies only to addresses that other nodes advertise. Raise the value if your network plugin needs longer to forward traffic.
   bootDelay: 10s
-  # Address and port of /metrics for Prometheus. Empty: no metrics. The speaker uses the node's network, so this is a port of the node.
-  # Every host can read it.
+  # Address and port of /metrics for Prometheus. Leave empty to disable metrics. The speaker uses the host network, so any host that can
+  # reach the node can read them.
   metricsAddress: ":7487"
-  # A directory on the node. A speaker that restarts while the API server is down reads its last data there, and at an upgrade the old
-  # speaker hands over to the new one. Use a directory that is empty after a reboot.
+  # A directory on the node. A speaker that restarts while the API server is down reads its saved state from there. During an upgrade, the old
+  # speaker uses it to hand over to the new one. Use a directory that is empty after a reboot.
   stateDirectory: /run/ironlb
   # The Secrets in the release's namespace that speakers may read, for `passwordSecretRef` of the BgpPeers. One Secret can have a key
   # for each peer. The only other Secret that speakers can read is ironlb-hello-key.
   passwordSecrets: [ironlb-bgp]
-  # The speaker gets the capability SYS_NICE and real-time priority. So its hellos, ARP answers and BFD packets are in time also on a busy
-  # node. With `false`, a node that is out of CPU time can stop answering for a moment.
+  # The speaker gets the capability SYS_NICE and real-time priority, so that its hellos, ARP replies and BFD packets are on time even on a busy
+  # node. With `false`, a node that is starved of CPU can briefly stop responding.
   realtime: true
   nftables:
-    # The speaker gets the capability NET_ADMIN and loads nftables rules. They keep open connections when an address moves, let clients retry
+    # The speaker gets the capability NET_ADMIN and loads nftables rules. They preserve open connections when an address moves, let clients retry
     # the pods of a dead node, answer ping and reject closed ports. With `false`, each move resets the open connections, and
     # `spec.gateways` of the Eips has no effect.
     enabled: true
@@ -154,29 +154,29 @@ speaker:
     firstTable: 7401
     # The priority of the routing rules for `spec.gateways`.
     rulePriority: 740
-  # More arguments of the process.
+  # Additional command-line arguments.
   extraArgs: []
-  # More environment variables of the speaker, in the form of `env` in a container.
+  # Additional environment variables for the speaker, in the form of `env` in a container.
   extraEnv: []
   # The PriorityClass of the pods.
   priorityClassName: system-node-critical
-  # No limits by default: if a speaker is killed for memory, the node stops announcing addresses. On a busy node a higher CPU request
-  # gives the speaker more CPU time.
+  # The resources of the speaker. No limits by default: if a speaker is OOM-killed, the node stops announcing addresses. On a busy node,
+  # a higher CPU request gives the speaker more CPU time.
   resources:
     requests: {cpu: 100m, memory: 32Mi}
-  # A node without a speaker announces nothing. To choose nodes for one pool, use `nodeSelector` of the Eip.
+  # The nodes that run a speaker. Other nodes announce nothing. To choose nodes for one pool, use `nodeSelector` of the Eip.
   nodeSelector: {kubernetes.io/os: linux}
   # Speakers also run on tainted nodes. To stop announcing on a node, set the annotation ironlb.io/drain: "true" on the Node.
   tolerations:
     - operator: Exists
   # The affinity of the pods.
   affinity: {}
-  # More annotations of the pods.
+  # Additional pod annotations.
   podAnnotations: {}
-  # More labels of the pods.
+  # Additional pod labels.
   podLabels: {}
 
-# Prometheus and Grafana. docs/monitoring.md has the steps.
+# Prometheus and Grafana. See docs/monitoring.md for the setup.
 monitoring:
   # Metrics with a series for each address: its Service and its owner. Set it to false if thousands of addresses are too
   # many for your Prometheus, or if other pods must not read the names of all Services.
@@ -190,27 +190,27 @@ monitoring:
     enabled: false
     # The labels by which your Prometheus selects it. kube-prometheus-stack needs `release` with the name of its own release.
     labels: {}
-    # More fields for its endpoint, such as `interval`, `relabelings` or `metricRelabelings`.
+    # Additional fields for its endpoint, such as `interval`, `relabelings` or `metricRelabelings`.
     endpoint: {}
   prometheusRule:
     # Installs the alerts as a PrometheusRule for the Prometheus operator.
     enabled: false
     # The labels by which your Prometheus selects it.
     labels: {}
-    # More labels for each alert, for the routes of your Alertmanager.
+    # Additional labels for each alert, for routing in Alertmanager.
     alertLabels: {}
-    # Changes of single alerts: `enabled`, `for`, `expr`, `labels`, `annotations`. For example `{IronlbBfdDown: {enabled: false}}`.
+    # Overrides for individual alerts: `enabled`, `for`, `expr`, `labels`, `annotations`. For example `{IronlbBfdDown: {enabled: false}}`.
     alerts: {}
     # The names of Eips that may be full without an alert.
     ignoredEips: []
-    # The directory with troubleshooting.md, for the link in each alert. The chart of a release has the URL of its own version.
+    # The directory with troubleshooting.md, for the link in each alert. A released chart links to the docs for its version.
     docsUrl: docs
   dashboard:
     # Installs the dashboard as a ConfigMap for Grafana's sidecar.
     enabled: false
-    # Its namespace. If empty: that of the release.
+    # The namespace of the ConfigMap. Defaults to the release's namespace.
     namespace: ""
     # The labels by which the sidecar finds it.
     labels: {grafana_dashboard: "1"}
-    # Its annotations, such as that for Grafana's folder.
+    # Annotations for the ConfigMap, for example to set the Grafana folder.
     annotations: {}

@@ -27,7 +27,7 @@ if tr -d ' \n' <<<"$rules" | grep -oP "ironlb_[a-z_]++(?!\{namespace=')"; then
     fail 'these metrics are not limited to the namespace of the release'
 fi
 output=$(render --set monitoring.prometheusRule.enabled=true,monitoring.prometheusRule.alerts.Misspelt.enabled=false 2>&1) || true
-[[ $output == *'there is no alert Misspelt'* ]] || fail 'the chart accepts a switch for an alert that does not exist'
+[[ $output == *'unknown alert Misspelt'* ]] || fail 'the chart accepts a switch for an alert that does not exist'
 
 check-dashboard <"$files/dashboard.json"
 # Prove that the check finds a wrong field in each part.

@@ -10,9 +10,9 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: A Service waits for an address.
+          summary: A Service is waiting for an address.
           description: >-
-            Services in namespace {{ $labels.service_namespace }} that wait for an address with reason {{ $labels.reason }}:
+            Services in namespace {{ $labels.service_namespace }} that are waiting for an address, with reason {{ $labels.reason }}:
             {{ $value }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbservicewaiting
       # No tenant may fire a critical alert. So the reasons that the owner of a Service can cause belong to the next alert: by its
@@ -25,9 +25,9 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: An address is not announced, or is not answered.
+          summary: An address is not announced or is not responding.
           description: >-
-            Addresses{{ with $labels.eip }} of Eip {{ . }}{{ end }} that clients may not reach, with reason {{ $labels.reason }}:
+            Addresses{{ with $labels.eip }} of Eip {{ . }}{{ end }} that may be unreachable, with reason {{ $labels.reason }}:
             {{ $value }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbaddressunreachable
       # A Service without ready pods (NoEndpoints) is a matter of its application, which may be scaled to zero on purpose.
@@ -39,7 +39,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: The address of a Service is not announced, and the cause may be in the Service.
+          summary: The address of a Service is not announced, possibly because of the Service's own configuration.
           description: >-
             Addresses in namespace {{ $labels.service_namespace }} that are not announced, with reason {{ $labels.reason }}:
             {{ $value }}. Run ironlb doctor.
@@ -49,7 +49,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Another Service or host may get the traffic of a Service.
+          summary: Another Service or host may be receiving a Service's traffic.
           description: >-
             Services in namespace {{ $labels.service_namespace }} whose traffic may go elsewhere, with reason {{ $labels.reason }}:
             {{ $value }}. Run ironlb doctor.
@@ -70,9 +70,9 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A host outside the cluster uses an address of an Eip.
+          summary: A host outside the cluster is using an address from an Eip.
           description: >-
-            Addresses of Eip {{ $labels.eip }} that another host uses: {{ $value }}. Run ironlb doctor.
+            Addresses of Eip {{ $labels.eip }} in use by another host: {{ $value }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbaddressconflict
       # The chart puts the Eips of its value ignoredEips into the empty expression.
       - alert: IronlbEipNearlyFull
@@ -106,10 +106,10 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No controller leads.
+          summary: The controller has no leader.
           description: >-
-            No controller leads, or Prometheus cannot scrape the leader. Without a leader, new Services get no address, and the alerts
-            about Services and addresses are silent. See the pods of the Deployment ironlb-controller.
+            No leader is elected, or Prometheus cannot scrape the leader. Without a leader, new Services get no address, and the alerts
+            about Services and addresses cannot fire. Check the pods of the Deployment ironlb-controller.
           runbook_url: docs/troubleshooting.md#ironlbnoleader
       # Also finds a speaker that never started, of which the controller knows nothing.
       - alert: IronlbPodDown
@@ -117,9 +117,9 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Prometheus cannot scrape a pod of ironlb.
+          summary: Prometheus cannot scrape an ironlb pod.
           description: >-
-            Pod {{ $labels.pod }} ({{ $labels.instance }}) does not run, or a firewall blocks its metrics. Run ironlb doctor.
+            Pod {{ $labels.pod }} ({{ $labels.instance }}) is not running, or a firewall is blocking its metrics port. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbpoddown
       # Both pods of a node have its address, so the speaker that runs also answers the scrapes of the other pod.
       - alert: IronlbUpgradeStuck
@@ -127,18 +127,18 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: An upgrade of the speakers does not go on.
+          summary: A speaker upgrade is stuck.
           description: >-
-            Node {{ $labels.speaker }} has two pods of the speaker. The new one probably does not start. Run ironlb doctor.
+            Node {{ $labels.speaker }} has two speaker pods. The new one is probably failing to start. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbupgradestuck
       - alert: IronlbNoSpeaker
         expr: count by (cluster, namespace) (ironlb_speaker_state) unless count by (cluster, namespace) (ironlb_speaker_state{state="Ready"})
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No speaker reports.
+          summary: No speaker is ready.
           description: >-
-            No node has a speaker that reports, so probably no address is announced. Run ironlb doctor.
+            No node has a ready speaker, so addresses are probably not being announced. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbnospeaker
       # A node that never had a speaker may be left out on purpose.
       - alert: IronlbSpeakerMissing
@@ -148,7 +148,7 @@ groups:
         annotations:
           summary: A speaker is missing.
           description: >-
-            The speaker of node {{ $labels.speaker }} does not report. Run ironlb doctor.
+            The speaker on node {{ $labels.speaker }} is not reporting its status. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbspeakermissing
       # The second line keeps the alert silent in a cluster without kube-proxy.
       - alert: IronlbKubeProxyDown
@@ -158,9 +158,9 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: kube-proxy does not work on a node.
+          summary: kube-proxy is unhealthy on a node.
           description: >-
-            kube-proxy on node {{ $labels.speaker }} fails its health check, so the node may send connections to pods that are gone. Run
+            kube-proxy on node {{ $labels.speaker }} is failing its health check, so the node may send connections to deleted pods. Run
             ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbkubeproxydown
       - alert: IronlbObjectsOutOfDate
@@ -168,9 +168,9 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A speaker or controller has old objects.
+          summary: A speaker or controller has a stale cache.
           description: >-
-            The objects of {{ with $labels.speaker }}the speaker of node {{ . }}{{ else }}the controller {{ $labels.instance }}{{ end }}
+            The objects cached by {{ with $labels.speaker }}the speaker on node {{ . }}{{ else }}the controller {{ $labels.instance }}{{ end }}
             are {{ $value | humanizeDuration }} old, because it cannot read them from the API server. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbobjectsoutofdate
       # ApiServerUnreachable fires IronlbObjectsOutOfDate. AsymmetricRouting concerns only clients that the site may not have.
@@ -180,7 +180,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: A speaker reports a problem of its node or its LAN.
+          summary: A speaker reports a problem with its node or LAN.
           description: >-
             Speaker {{ $labels.speaker }} has the condition {{ $labels.condition }} with reason {{ $labels.reason }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbspeakerwarning
@@ -199,7 +199,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A BGP session goes down again and again.
+          summary: A BGP session is flapping.
           description: >-
             The session of node {{ $labels.speaker }} with BgpPeer {{ $labels.peer }} went down about {{ $value | printf "%.0f" }} times
             in 10 minutes. Run ironlb doctor.

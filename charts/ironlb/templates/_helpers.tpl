@@ -35,8 +35,8 @@ true
 {{/* The error message for a cluster without admission policies. */}}
 {{- define "ironlb.noAdmissionPolicies" }}
 
-Kubernetes {{ .Capabilities.KubeVersion.Version }} has no admission policies: they need 1.30. ironlb works without them, but an attacker
-who controls one node can do more harm. docs/security.md says what is lost. To accept this, set the value:
+Kubernetes {{ .Capabilities.KubeVersion.Version }} does not support admission policies, which require 1.30. ironlb works without them, but an attacker
+who controls one node can do more harm. See docs/security.md for details. To accept this risk, set:
 
   allowMissingAdmissionPolicies=true
 

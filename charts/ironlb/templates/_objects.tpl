@@ -7,7 +7,7 @@
 {{- if $entry }}
 {{- include "ironlb.removeNulls" $entry.spec }}
 {{- if ($entry.spec.conf).authPassword }}
-{{- fail (printf "BgpPeer %s: values must not contain a password, because the hook's pod would show it. Replace spec.conf.authPassword by spec.passwordSecretRef (docs/bgp.md)" $name) }}
+{{- fail (printf "BgpPeer %s: values must not contain a password, because the hook's pod would expose it. Replace spec.conf.authPassword with spec.passwordSecretRef (docs/bgp.md)" $name) }}
 {{- end }}
 {{- $own := dict "app.kubernetes.io/name" "ironlb" "app.kubernetes.io/managed-by" "ironlb-values" }}
 {{- $labels := merge $own ($entry.labels | default dict) ($.Values.commonLabels | default dict) }}

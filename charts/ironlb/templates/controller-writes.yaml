@@ -80,13 +80,13 @@ spec:
     # Labels and annotations are not checked here, because mutating webhooks add them to new objects.
     - expression: "!variables.isOwn || !has(object.metadata.ownerReferences) && !has(object.metadata.finalizers)"
       reason: Forbidden
-      message: the controller may set no owner and no finalizer
+      message: the controller may not set owner references or finalizers
     - expression: >-
         variables.resource != 'secrets'
         || request.operation == 'CREATE' && object.type == 'Opaque' && object.?immutable.orValue(false)
            && variables.dataAfter.all(key, key == 'keys')
       reason: Forbidden
-      message: the controller may only create an immutable Secret of type Opaque with the key for hellos
+      message: the controller may only create an immutable Secret of type Opaque that contains the hello key
     - expression: variables.resource != 'leases' || request.name == 'ironlb-controller'
       reason: Forbidden
       message: the controller may only write Lease ironlb-controller
@@ -95,7 +95,7 @@ spec:
         || object.reportingController == 'ironlb-controller'
            && object.regarding.kind in ['Service', 'Node', 'Eip', 'BgpConf', 'BgpPeer', 'Speaker']
       reason: Forbidden
-      message: the controller may only create Events in its own name, about Services, Nodes and the objects of ironlb
+      message: the controller may only create Events in its own name, about Services, Nodes and ironlb's objects
 
     - expression: >-
         variables.isOwn
@@ -113,7 +113,7 @@ spec:
            && (size({{ $before }}) > 1000
                || {{ $before }}.all(key, key == '{{ $key }}' || {{ $after }}[?key] == {{ $before }}[?key]))
       reason: Forbidden
-      message: the controller may change no {{ $field }} except {{ $key }} of a Service
+      message: the controller may not change {{ $field }} other than {{ $key }} on a Service
     {{- end }}
     - expression: >-
         variables.isOwn || variables.finalizersAfter == variables.finalizersBefore
@@ -122,20 +122,20 @@ spec:
                || sets.contains(variables.finalizersBefore, variables.finalizersAfter)
                   && variables.finalizersBefore.all(name, name in variables.finalizersAfter || name in variables.finalizersOfOpenElb))
       reason: Forbidden
-      message: the controller may only remove the finalizers of OpenELB
+      message: the controller may only remove OpenELB's finalizers
     # So an object without such a finalizer cannot be patched at all, and its managedFields cannot be replaced.
     - expression: >-
         request.resource.group != 'network.kubesphere.io' || variables.isStatus
         || object.?spec == oldObject.?spec && size(variables.finalizersAfter) < size(variables.finalizersBefore)
       reason: Forbidden
-      message: the controller may only write the status of this object, and remove the finalizers of OpenELB
+      message: the controller may only write the status of this object, and remove OpenELB's finalizers
     - expression: >-
         variables.resource != 'services'
         || size(variables.otherConditionsAfter) == size(variables.otherConditionsBefore)
            && (size(variables.otherConditionsBefore) > 100
                || sets.equivalent(variables.otherConditionsBefore, variables.otherConditionsAfter))
       reason: Forbidden
-      message: the controller may only change the conditions of a Service that begin with ironlb.io/
+      message: the controller may only change Service conditions whose type begins with ironlb.io/
     - expression: >-
         !(variables.resource in ['speakers', 'speakersummaries'])
         || variables.statusAfter.?ready == optional.of(false)
@@ -143,7 +143,7 @@ spec:
            && [variables.statusBefore, variables.statusAfter].all(status, status.all(field,
                 field in ['ready', 'expiredTime', 'conditions'] || variables.statusAfter[?field] == variables.statusBefore[?field]))
       reason: Forbidden
-      message: the controller may only mark the report of a speaker as expired
+      message: the controller may only mark a speaker's report as expired
     - expression: >-
         variables.resource != 'configmaps'
         || variables.dataAfter.?takenOver == optional.of('true')
@@ -151,7 +151,7 @@ spec:
                 key == 'takenOver' || variables.dataAfter[?key] == variables.dataBefore[?key]))
            && object.?binaryData == oldObject.?binaryData && object.?immutable == oldObject.?immutable
       reason: Forbidden
-      message: the controller may only record the take-over in this ConfigMap
+      message: the controller may only record the takeover from OpenELB in this ConfigMap
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

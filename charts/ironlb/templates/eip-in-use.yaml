@@ -27,7 +27,7 @@ spec:
     - expression: size(variables.addresses) == 0
       # Three addresses, because API servers may cut a warning after 256 characters. `usage` also counts addresses that `used` does not list.
       messageExpression: >-
-        'Services keep addresses of this Eip: '
+        'Services still use addresses from this Eip: '
         + [0, 1, 2].filter(i, i < size(variables.addresses)).map(i, variables.addresses[i]).join(', ')
         + (oldObject.status.usage > 3 ? ' and ' + string(oldObject.status.usage - 3) + ' more' : '')
 ---

@@ -1,6 +1,6 @@
 {{- if .Values.externalIPsPolicy.enabled }}
 {{- if not (include "ironlb.hasAdmissionPolicies" .) }}
-{{- fail "externalIPsPolicy.enabled needs Kubernetes 1.30. Set it to false, and enable the API server's admission plugin DenyServiceExternalIPs." }}
+{{- fail "externalIPsPolicy.enabled requires Kubernetes 1.30 or later. Set it to false, and enable the API server's admission plugin DenyServiceExternalIPs." }}
 {{- end }}
 {{- $labels := dict "root" $ "component" "policy" }}
 # Refuses new entries in spec.externalIPs. With an entry, a tenant can take the traffic for any address (CVE-2020-8554). Entries that

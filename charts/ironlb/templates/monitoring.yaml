@@ -47,7 +47,7 @@ spec:
 {{- $rule := .Values.monitoring.prometheusRule }}
 {{- if $rule.enabled }}
 {{- if not .Values.controller.metricsAddress }}
-{{- fail "monitoring.prometheusRule.enabled needs the metrics of the controller: set controller.metricsAddress" }}
+{{- fail "monitoring.prometheusRule.enabled requires the controller's metrics: set controller.metricsAddress" }}
 {{- end }}
 {{- $ignored := printf "eip!~\"%s\"" (join "|" $rule.ignoredEips | replace "." "[.]") }}
 {{- $file := include "ironlb.inOwnNamespace" (dict "root" $ "text" (.Files.Get "files/alerts.yaml")) | replace "eip!~\"\"" $ignored }}
@@ -64,7 +64,7 @@ spec:
 {{- end }}
 {{- end }}
 {{- with keys $changes }}
-{{- fail (printf "monitoring.prometheusRule.alerts: there is no alert %s. The alerts are: %s" (first .) (join ", " $names)) }}
+{{- fail (printf "monitoring.prometheusRule.alerts: unknown alert %s. Valid alerts are: %s" (first .) (join ", " $names)) }}
 {{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1

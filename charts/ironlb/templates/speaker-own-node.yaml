@@ -35,14 +35,14 @@ spec:
     - expression: variables.node != ''
       reason: Forbidden
       message: >-
-        this token of ServiceAccount ironlb-speaker names no node: use the token of a speaker's pod. Before Kubernetes 1.32 the
+        this ironlb-speaker ServiceAccount token is not bound to a node: use the token of a speaker's pod. Before Kubernetes 1.32 the
         API server needs the feature gate ServiceAccountTokenPodNodeInfo, which is on by default
     - expression: request.resource.group != 'ironlb.io' || request.name == variables.node
       reason: Forbidden
-      messageExpression: "'the speaker of node ' + variables.node + ' may only write ' + request.kind.kind + ' ' + variables.node"
+      messageExpression: "'the speaker on node ' + variables.node + ' may only write ' + request.kind.kind + ' ' + variables.node"
     - expression: request.resource.resource != 'leases' || request.name == 'ironlb-speaker-' + variables.node
       reason: Forbidden
-      messageExpression: "'the speaker of node ' + variables.node + ' may only write Lease ironlb-speaker-' + variables.node"
+      messageExpression: "'the speaker on node ' + variables.node + ' may only write Lease ironlb-speaker-' + variables.node"
     # The real speaker corrects only the status. Metadata could fill the object, so that no correction fits into etcd.
     - expression: >-
         request.resource.group != 'ironlb.io'
@@ -54,7 +54,7 @@ spec:
     # With a finalizer, a Lease would outlast its pod and block the deletion of the namespace.
     - expression: request.resource.resource != 'leases' || !('finalizers' in object.metadata)
       reason: Forbidden
-      message: the Lease of a speaker may have no finalizer
+      message: a speaker's Lease may not have finalizers
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -139,7 +139,7 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
     for (name, finalizers, want) in [
         ("ironlb-controller".to_owned(), None, only_lease.as_str()),
         (format!("ironlb-speaker-{OTHER}"), None, &only_lease),
-        (format!("ironlb-speaker-{OWN}"), Some(["example.org/a"]), "no finalizer"),
+        (format!("ironlb-speaker-{OWN}"), Some(["example.org/a"]), "may not have finalizers"),
     ] {
         let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "spec": {"holderIdentity": "x"},
                            "metadata": {"name": name, "finalizers": finalizers}});
@@ -245,7 +245,7 @@ async fn deletion_of_an_eip_in_use_succeeds_with_a_warning() -> Result<()> {
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    ensure!(one.ends_with("Services keep addresses of this Eip: 192.0.2.7\""), "{one}");
+    ensure!(one.ends_with("Services still use addresses from this Eip: 192.0.2.7\""), "{one}");
     let many = delete(&["192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4", "192.0.2.5"]).await?;
     ensure!(many.matches("192.0.2.").count() == 3 && many.ends_with(" and 2 more\""), "{many}");
     ensure!(delete(&[]).await?.is_empty(), "a warning for an Eip that no Service uses");

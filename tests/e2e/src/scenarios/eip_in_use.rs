@@ -41,6 +41,9 @@ async fn warns(ns: &TestNamespace<'_>, eip: &str, vip: &str) -> Result<()> {
     // kubectl prints warnings to standard error.
     let delete = format!("kubectl delete eip {eip} 2>&1");
     let output = ns.cluster().site.shell(&ns.directory()?, &delete).await?;
-    ensure!(output.contains(&format!("Services keep addresses of this Eip: {vip}")), "no such warning: {output}");
+    ensure!(
+        output.contains(&format!("Services still use addresses from this Eip: {vip}")),
+        "no such warning: {output}"
+    );
     Ok(())
 }

@@ -165,10 +165,12 @@ async fn raise_alerts(ns: &TestNamespace<'_>, prometheus: &Prometheus, routed: &
     let peer = fabric::peer_name(ns, site.router(2));
     let wanted = [
         format!(
-            "IronlbServiceWaiting: Services in namespace {eip} that wait for an address with reason NoFreeAddress: 1."
+            "IronlbServiceWaiting: Services in namespace {eip} that are waiting for an address, \
+             with reason NoFreeAddress: 1."
         ),
         format!(
-            "IronlbAddressUnreachable: Addresses of Eip {nowhere} that clients may not reach, with reason NodeNotSelected: 1."
+            "IronlbAddressUnreachable: Addresses of Eip {nowhere} that may be unreachable, \
+             with reason NodeNotSelected: 1."
         ),
         format!("IronlbEipNearlyFull: 10% of the IPv4 addresses of Eip {routed} are free."),
         format!("IronlbBgpSessionDown: Node n1 has no session with BgpPeer {peer}."),
