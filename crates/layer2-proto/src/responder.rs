@@ -220,28 +220,11 @@ impl Responder {
                     self.schedule.repeat(self.now, *vip);
                 }
             }
-            Input::SetMac(mac) => {
-                if self.mac != mac {
-                    self.mac = mac;
-                    self.announce_all();
-                }
-            }
+            Input::SetMac(mac) => self.set_mac(mac),
             Input::SetHostMacs(macs) => self.host_macs = macs,
             Input::SetGateways(gateways) => self.gateways = gateways,
-            Input::SetLink { up } => {
-                let came_up = up && !self.link_up;
-                self.link_up = up;
-                if came_up {
-                    self.announce_all();
-                }
-            }
-            Input::ValidUntil(until) => {
-                let had_stopped = self.is_fenced() && self.defers_frames_until(self.now).is_none();
-                self.valid_until = until;
-                if had_stopped {
-                    self.announce_all();
-                }
-            }
+            Input::SetLink { up } => self.set_link(up),
+            Input::ValidUntil(until) => self.set_valid_until(until),
             Input::Frame { bytes, packet_type } => match self.answer_frame(bytes, packet_type) {
                 Ok(output) => self.outputs.push_back(output),
                 Err(reason) => self.outputs.push_back(Output::Ignored(reason)),
@@ -285,6 +268,30 @@ impl Responder {
     /// True if this node may no longer own vips, by the latest known time.
     pub(crate) fn is_fenced(&self) -> bool {
         self.valid_until.is_some_and(|until| self.now >= until)
+    }
+
+    fn set_mac(&mut self, mac: Option<MacAddr>) {
+        if self.mac != mac {
+            self.mac = mac;
+            self.announce_all();
+        }
+    }
+
+    fn set_link(&mut self, up: bool) {
+        let came_up = up && !self.link_up;
+        self.link_up = up;
+        if came_up {
+            self.announce_all();
+        }
+    }
+
+    fn set_valid_until(&mut self, until: Option<Timestamp>) {
+        let had_stopped = self.is_fenced() && self.defers_frames_until(self.now).is_none();
+        self.valid_until = until;
+        if had_stopped {
+            // Another node may have answered for the vips in the meantime.
+            self.announce_all();
+        }
     }
 
     fn set_vips(&mut self, wanted: BTreeSet<IpAddr>) {
@@ -336,8 +343,8 @@ impl Responder {
         }
     }
 
-    /// The answer, or the reason for none. Also reports a conflict.
-    fn answer_frame(&mut self, bytes: &[u8], packet_type: PacketType) -> Result<Output, DropReason> {
+    /// Returns the packet and the MAC address of the interface. Fails unless another host sent a valid frame to us.
+    fn validate_frame(&self, bytes: &[u8], packet_type: PacketType) -> Result<(Packet, MacAddr), DropReason> {
         match packet_type {
             PacketType::Outgoing => return Err(DropReason::OwnFrame),
             PacketType::OtherHost => return Err(DropReason::OtherHost),
@@ -357,6 +364,13 @@ impl Responder {
         if !sender.is_unicast() {
             return Err(DropReason::SenderNotUnicast);
         }
+        Ok((packet, mac))
+    }
+
+    /// The answer, or the reason for none. Also reports a conflict.
+    fn answer_frame(&mut self, bytes: &[u8], packet_type: PacketType) -> Result<Output, DropReason> {
+        let (packet, mac) = self.validate_frame(bytes, packet_type)?;
+        let sender = packet.sender_mac();
 
         //= https://www.rfc-editor.org/rfc/rfc5227#section-2.4
         //# At any time, if a host receives an ARP packet (Request *or* Reply)
@@ -402,12 +416,13 @@ impl Responder {
 
     fn charge_rate_limits(&mut self, sender: MacAddr, is_probe: bool) -> Result<(), DropReason> {
         let Config { per_source, total, .. } = self.config;
+        let source = self.sources.of(sender).ok_or(DropReason::RateLimitedSource)?;
+        if !source.has(per_source, 0, self.now) {
+            return Err(DropReason::RateLimitedSource);
+        }
+
+        // Probes must leave the last quarter of the limit to the requests of clients.
         let reserve = if is_probe { total.quarter() } else { 0 };
-        let source = self
-            .sources
-            .of(sender)
-            .filter(|bucket| bucket.has(per_source, 0, self.now))
-            .ok_or(DropReason::RateLimitedSource)?;
         if !self.total.has(total, reserve, self.now) {
             return Err(DropReason::RateLimitedTotal);
         }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use ironlb_host::clock::{now, thread_cpu_time};
 use ironlb_host::{Backoff, CpuShare, thread};
 use ironlb_layer2_proto::{Floods, Input, Output, PacketType, Purpose, Responder};
-use ironlb_model::{InterfaceName, Interfaces, MacAddr, Timestamp};
+use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Timestamp};
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, trace, warn};
 
@@ -69,6 +69,10 @@ pub(crate) struct Driver {
     pub(crate) floods: Floods,
     pub(crate) realtime: bool,
     pub(crate) of_vips: VipCounters,
+    /// The last value of `fence` that the state machine got.
+    pub(crate) known_fence: Option<Timestamp>,
+    /// The last value of `interfaces` that the state machine got.
+    pub(crate) known_interfaces: Option<Arc<Interfaces>>,
 }
 
 /// The sockets, and the time of the next attempt to open a missing one.
@@ -109,57 +113,71 @@ impl Driver {
         }
 
         let mut link = Link::new();
-        let mut interfaces = None;
-        let mut limit = None;
         let mut applied_generation = 0;
-        let mut readable = false;
-        let mut share = CpuShare::new(CPU_DIVISOR, CPU_BURST, now(), thread_cpu_time());
-        let mut frames = 0;
+        let mut has_frames = false;
+        let mut cpu_share = CpuShare::new(CPU_DIVISOR, CPU_BURST, now(), thread_cpu_time());
+        let mut frames_since_cpu_check = 0;
 
         loop {
+            // Changes come before frames, so that a removed vip gets no further answer.
             let wanted = self.mailbox.newer_than(applied_generation);
-            if let Some(wanted) = &wanted {
-                link.protocols.extend(wanted.vips.iter().copied().map(Protocol::of));
-                self.pass_on_vips(wanted);
-            }
-            self.pass_on_fence(&mut limit);
-            self.pass_on_interfaces(&mut interfaces, &mut link);
-            if let (Some(wanted), Some(interfaces)) = (&wanted, &interfaces) {
-                self.pass_on_gateways(&wanted.gateways, interfaces);
-            }
-            self.pass_on_link(interfaces.as_deref(), &mut link);
-            self.machine.handle_timeout(now());
-            self.handle_outputs(&mut link);
-
+            self.update_machine(wanted.as_ref(), &mut link);
             if let Some(wanted) = wanted {
                 applied_generation = wanted.generation;
-                if wanted.stop {
-                    // Before the caller goes on: the next thread of this interface may open its socket at once.
-                    self.counters.socket_open.store(false, Ordering::Relaxed);
-                }
-                self.progress.send_replace(applied_generation);
+                self.acknowledge_change(&wanted);
                 if wanted.stop {
                     break;
                 }
             }
 
-            if readable {
-                for protocol in [Protocol::Arp, Protocol::Ndp] {
-                    frames += self.receive(protocol, &mut link, &mut limit);
-                }
+            if has_frames {
+                frames_since_cpu_check += self.receive_batch(Protocol::Arp, &mut link);
+                frames_since_cpu_check += self.receive_batch(Protocol::Ndp, &mut link);
             }
-            if self.floods.poll_change(now()) {
-                self.log_flooders();
-                self.update_filters(&link);
+            self.filter_flooders(&link);
+            if frames_since_cpu_check >= BATCH {
+                frames_since_cpu_check = 0;
+                self.limit_cpu_use(&mut cpu_share);
             }
 
-            if frames >= BATCH {
-                frames = 0;
-                self.limit_cpu_use(&mut share);
-            }
-            readable = self.wait_for_frames(&link);
+            has_frames = self.wait_for_frames(&link);
         }
         info!(iface = %self.interface, "stopped answering ARP and NDP requests");
+    }
+
+    /// Passes all changes and the current time to the state machine, and sends its output.
+    fn update_machine(&mut self, wanted: Option<&Wanted>, link: &mut Link) {
+        if let Some(wanted) = wanted {
+            link.protocols.extend(wanted.vips.iter().copied().map(Protocol::of));
+            self.pass_on_vips(wanted);
+        }
+        self.pass_on_fence();
+
+        let interfaces = self.refresh_interfaces(link);
+        if let Some(wanted) = wanted {
+            self.pass_on_gateways(&wanted.gateways, &interfaces);
+        }
+        self.pass_on_link(interfaces.by_name.get(&self.interface), link);
+
+        self.machine.handle_timeout(now());
+        self.handle_outputs(link);
+    }
+
+    /// Wakes the caller that waits for this change.
+    fn acknowledge_change(&self, wanted: &Wanted) {
+        if wanted.stop {
+            // This comes first, because the next thread of this interface may open its socket immediately.
+            self.counters.socket_open.store(false, Ordering::Relaxed);
+        }
+        self.progress.send_replace(wanted.generation);
+    }
+
+    fn filter_flooders(&mut self, link: &Link) {
+        let has_changed = self.floods.poll_change(now());
+        if has_changed {
+            self.log_flooders();
+            self.update_filters(link);
+        }
     }
 
     fn raise_priority(&self) {
@@ -189,10 +207,11 @@ impl Driver {
     /// True if a frame is waiting.
     fn wait_for_frames(&self, link: &Link) -> bool {
         let deferred_until = self.machine.defers_frames_until(now());
-        let next = [self.machine.poll_timeout(), self.floods.poll_timeout(), link.retry_at, deferred_until];
-        let next = next.into_iter().flatten().min();
-        let timeout = next.map(|next| next.since(now()));
+        let deadlines = [self.machine.poll_timeout(), self.floods.poll_timeout(), link.retry_at, deferred_until];
+        let earliest = deadlines.into_iter().flatten().min();
+        let timeout = earliest.map(|deadline| deadline.since(now()));
 
+        // Deferred frames stay in the sockets, and would end each wait immediately.
         let sockets = if deferred_until.is_some() {
             [None, None]
         } else {
@@ -215,17 +234,20 @@ impl Driver {
         self.machine.handle_input(now(), Input::Defend(wanted.defended.clone()));
     }
 
-    fn pass_on_fence(&mut self, limit: &mut Option<Timestamp>) {
+    fn pass_on_fence(&mut self) {
         let until = self.fence.read();
-        if until != *limit {
-            *limit = until;
+        if until != self.known_fence {
+            self.known_fence = until;
             self.machine.handle_input(now(), Input::ValidUntil(until));
         }
     }
 
-    fn pass_on_interfaces(&mut self, interfaces: &mut Option<Arc<Interfaces>>, link: &mut Link) {
-        if interfaces.is_some() && !self.interfaces.has_changed().unwrap_or(false) {
-            return;
+    /// Returns the current interfaces. After a change, the state machine gets their MAC addresses.
+    fn refresh_interfaces(&mut self, link: &mut Link) -> Arc<Interfaces> {
+        if let Some(known) = &self.known_interfaces
+            && !self.interfaces.has_changed().unwrap_or(false)
+        {
+            return Arc::clone(known);
         }
 
         let latest = Arc::clone(&self.interfaces.borrow_and_update());
@@ -235,7 +257,9 @@ impl Driver {
         if link.retry_at.is_some() {
             link.retry_at = Some(Timestamp::ZERO);
         }
-        *interfaces = Some(latest);
+
+        self.known_interfaces = Some(Arc::clone(&latest));
+        latest
     }
 
     /// Passes on the gateways on the subnets of this interface.
@@ -249,9 +273,21 @@ impl Driver {
         self.machine.handle_input(now(), Input::SetGateways(on_link.collect()));
     }
 
-    fn pass_on_link(&mut self, interfaces: Option<&Interfaces>, link: &mut Link) {
-        let facts = interfaces.and_then(|all| all.by_name.get(&self.interface));
-        let mut binding = link.binding();
+    /// Tells the state machine the MAC address, and whether it can send. `facts` is `None` for a missing interface.
+    fn pass_on_link(&mut self, facts: Option<&Interface>, link: &mut Link) {
+        let binding = self.rebind_sockets(facts, link);
+
+        let has_socket = !link.sockets.is_empty();
+        if has_socket {
+            self.machine.handle_input(now(), Input::SetMac(binding.and_then(|binding| binding.mac)));
+        }
+        let up = has_socket && facts.is_some_and(|facts| facts.up);
+        self.machine.handle_input(now(), Input::SetLink { up });
+    }
+
+    /// Closes the sockets of a former interface, and opens missing sockets. Returns the last known binding.
+    fn rebind_sockets(&self, facts: Option<&Interface>, link: &mut Link) -> Option<Binding> {
+        let binding = link.binding();
         let bound_index = binding.and_then(|binding| binding.index);
         let is_bound = facts.is_some_and(|facts| bound_index == Some(facts.index));
         if !link.sockets.is_empty() && !is_bound {
@@ -259,21 +295,16 @@ impl Driver {
             self.close_sockets(link);
         }
 
-        match facts {
-            Some(facts) if link.lacks_socket() && link.retry_at.is_none_or(|at| at <= now()) => {
-                self.open_sockets(link, facts.index);
-                binding = link.binding();
-            }
-            Some(_) => {}
-            // A change of the interfaces wakes this thread.
-            None => link.retry_at = None,
+        let Some(facts) = facts else {
+            // No retry is needed, because a change of the interfaces wakes this thread.
+            link.retry_at = None;
+            return binding;
+        };
+        if link.lacks_socket() && link.retry_at.is_none_or(|at| at <= now()) {
+            self.open_sockets(link, facts.index);
+            return link.binding();
         }
-
-        if !link.sockets.is_empty() {
-            self.machine.handle_input(now(), Input::SetMac(binding.and_then(|binding| binding.mac)));
-        }
-        let up = !link.sockets.is_empty() && facts.is_some_and(|facts| facts.up);
-        self.machine.handle_input(now(), Input::SetLink { up });
+        binding
     }
 
     /// Opens the missing sockets.
@@ -318,10 +349,10 @@ impl Driver {
 
     /// Handles at most a batch of frames of this protocol and returns their number. Reads time and fence for each
     /// frame, because the process may have been frozen between two frames.
-    fn receive(&mut self, protocol: Protocol, link: &mut Link, limit: &mut Option<Timestamp>) -> usize {
+    fn receive_batch(&mut self, protocol: Protocol, link: &mut Link) -> usize {
         let mut buffer = [0; FRAME_BUFFER];
         for taken in 0..BATCH {
-            self.pass_on_fence(limit);
+            self.pass_on_fence();
             if self.machine.defers_frames_until(now()).is_some() {
                 return taken;
             }
@@ -333,7 +364,7 @@ impl Driver {
                 Ok(Some((bytes, packet_type))) => {
                     self.counters.received.add_one();
                     self.floods.count(now(), bytes);
-                    self.pass_on_fence(limit);
+                    self.pass_on_fence();
                     self.pass_on_frame(bytes, packet_type);
                     self.handle_outputs(link);
                 }

@@ -56,12 +56,19 @@ impl Groups {
         outcome
     }
 
+    /// Like [`Groups::set`], but first leaves the `forgotten` groups, so that the kernel reports them again.
+    fn set_and_rejoin(&mut self, wanted: &BTreeSet<Membership>, forgotten: &BTreeSet<Membership>) -> io::Result<()> {
+        // If a join fails here, the second call retries it.
+        let _ = self.set(&(wanted - forgotten));
+        self.set(wanted)
+    }
+
     fn has_joined(&self, membership: &Membership) -> bool {
         self.sockets.iter().any(|(_, joined)| joined.contains(membership))
     }
 
     fn join(&mut self, (index, group): Membership) -> io::Result<()> {
-        // The newest socket has room, unless it is full.
+        // The newest socket is the most likely to have room. A full socket fails with ENOMEM or ENOBUFS.
         for (socket, joined) in self.sockets.iter_mut().rev() {
             match socket.join_multicast_v6(&group, index) {
                 Ok(()) => {
@@ -101,7 +108,7 @@ fn wanted_groups(interfaces: &Interfaces, vips: &BTreeMap<InterfaceName, BTreeSe
 }
 
 /// Joins the groups of all vips, on interfaces that are up. When an interface comes up or is created again, its groups
-/// are joined again. The groups of vips that `again` receives are left and joined again, because a switch may have
+/// are joined again. The groups of vips that `rejoin` receives are left and joined again, because a switch may have
 /// forgotten them.
 ///
 /// This is not done by the threads that answer. The kernel can let a join wait for seconds while many pods start and
@@ -109,19 +116,17 @@ fn wanted_groups(interfaces: &Interfaces, vips: &BTreeMap<InterfaceName, BTreeSe
 pub(crate) async fn follow(
     mut interfaces: watch::Receiver<Arc<Interfaces>>,
     mut vips: watch::Receiver<BTreeMap<InterfaceName, BTreeSet<IpAddr>>>,
-    mut again: mpsc::UnboundedReceiver<(InterfaceName, BTreeSet<IpAddr>)>,
+    mut rejoin: mpsc::UnboundedReceiver<(InterfaceName, BTreeSet<IpAddr>)>,
 ) {
     let mut groups = Groups::default();
     let mut forgotten = BTreeSet::new();
     loop {
         let wanted = wanted_groups(&interfaces.borrow_and_update(), &vips.borrow_and_update());
-        let staying = &wanted - &forgotten;
-        forgotten.clear();
+        let to_rejoin = std::mem::take(&mut forgotten);
 
+        // The blocking task needs to own the groups, and hands them back.
         let setting = tokio::task::spawn_blocking(move || {
-            // Leaves the forgotten groups. If joining another group fails, the second call tries again.
-            let _ = groups.set(&staying);
-            let outcome = groups.set(&wanted);
+            let outcome = groups.set_and_rejoin(&wanted, &to_rejoin);
             (groups, outcome)
         });
         // Fails only when the runtime ends.
@@ -137,7 +142,7 @@ pub(crate) async fn follow(
         let changed = tokio::select! {
             changed = interfaces.changed() => changed,
             changed = vips.changed() => changed,
-            Some((name, vips)) = again.recv() => {
+            Some((name, vips)) = rejoin.recv() => {
                 if let Some(interface) = interfaces.borrow().by_name.get(&name) {
                     forgotten.extend(groups_of(interface.index, &vips));
                 }

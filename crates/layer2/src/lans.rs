@@ -174,14 +174,13 @@ impl Lans {
             if let Some(pause) = &mut self.pause {
                 ready!(pause.as_mut().poll(context));
                 self.pause = None;
+                // A pause ends the batch.
                 self.batch_ends = Timestamp::ZERO;
             }
 
             let time = now();
             if self.batch_ends <= time {
-                self.batch = 0;
-                self.batch_ends = time + BATCH_TIME;
-                self.used_before = thread_cpu_time();
+                self.start_batch(time);
             }
 
             for interface in self.reading_order() {
@@ -191,13 +190,24 @@ impl Lans {
                 }
             }
             if self.batch < BATCH {
+                // All sockets are empty, and the next frame wakes the task.
                 return Poll::Pending;
             }
-
-            let used = thread_cpu_time().saturating_sub(self.used_before);
-            let [shortest, longest] = PAUSES;
-            self.pause = Some(Box::pin(tokio::time::sleep((used * 5).clamp(shortest, longest))));
+            self.start_pause();
         }
+    }
+
+    fn start_batch(&mut self, time: Timestamp) {
+        self.batch = 0;
+        self.batch_ends = time + BATCH_TIME;
+        self.used_before = thread_cpu_time();
+    }
+
+    fn start_pause(&mut self) {
+        let cpu_time_of_batch = thread_cpu_time().saturating_sub(self.used_before);
+        let [shortest, longest] = PAUSES;
+        let length = (cpu_time_of_batch * 5).clamp(shortest, longest);
+        self.pause = Some(Box::pin(tokio::time::sleep(length)));
     }
 
     /// All interfaces, starting after that of the last frame.
@@ -247,7 +257,7 @@ fn probe_packet(interface: &Interface, address: IpAddr, to: MacAddr, is_node: bo
     let mac = interface.mac?;
     let own = interface.prefixes.iter().find(|own| own.contains(&address)).map(Prefix::addr);
     Some(match (own, address) {
-        // A node that starts takes a probe of its own new address for another host with this address.
+        // A booting node would mistake a probe without a source address for an address conflict.
         (Some(IpAddr::V6(source)), IpAddr::V6(address)) if is_node || address.is_unicast_link_local() => {
             let probe = ndp::Packet::probe(mac, address);
             let destination = if to.is_unicast() { address } else { probe.destination };
@@ -277,17 +287,24 @@ impl Listener {
         self.socket.get_ref().send(frame)
     }
 
+    fn filter_flooders(&mut self) {
+        let has_changed = self.floods.poll_change(now());
+        if !has_changed {
+            return;
+        }
+
+        let hosts = self.floods.flooders().iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+        debug!(hosts, "the list of flooding hosts has changed");
+        if let Err(error) = self.socket.get_ref().set_filter(self.floods.flooders()) {
+            warn!(%error, "cannot update the packet socket filter");
+        }
+    }
+
     /// Reads until `parse` accepts a frame. `None` if no frame is waiting, and the socket then wakes the task. Also
     /// `None` if the batch is full.
     fn read<T>(&mut self, context: &mut Context<'_>, batch: &mut u32, parse: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
         // The speaker calls this function before each of its hellos, so the end of a flood needs no timer.
-        if self.floods.poll_change(now()) {
-            let hosts = self.floods.flooders().iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-            debug!(hosts, "the list of flooding hosts has changed");
-            if let Err(error) = self.socket.get_ref().set_filter(self.floods.flooders()) {
-                warn!(%error, "cannot update the packet socket filter");
-            }
-        }
+        self.filter_flooders();
 
         let mut buffer = [0; FRAME_BUFFER];
         // The socket is read first, because tokio may not know yet which frames arrived during a pause of the process.
@@ -302,6 +319,7 @@ impl Listener {
                 }
                 // ENETDOWN is reported once. The socket stays usable.
                 Ok(None) | Err(_) => match self.socket.poll_read_ready(context) {
+                    // The readiness may be outdated. Clear it and read again, until tokio registers the waker.
                     Poll::Ready(Ok(mut guard)) => guard.clear_ready(),
                     Poll::Ready(Err(_)) | Poll::Pending => return None,
                 },

@@ -76,7 +76,7 @@ impl Fences {
         Some(limits.get(interface).copied().unwrap_or(Timestamp::ZERO))
     }
 
-    fn of(&mut self, interface: &InterfaceName) -> Arc<Fence> {
+    fn get_or_create(&mut self, interface: &InterfaceName) -> Arc<Fence> {
         let limit = self.limit(interface);
         let fence = self.by_interface.entry(interface.clone()).or_insert_with(|| Arc::new(Fence::new(limit)));
         Arc::clone(fence)
@@ -96,7 +96,7 @@ pub struct Layer2 {
     /// The vips of the last [`Layer2::set`], for their multicast groups.
     vips: watch::Sender<BTreeMap<InterfaceName, BTreeSet<IpAddr>>>,
     /// The vips whose multicast groups are joined again.
-    again: mpsc::UnboundedSender<(InterfaceName, BTreeSet<IpAddr>)>,
+    rejoin: mpsc::UnboundedSender<(InterfaceName, BTreeSet<IpAddr>)>,
     gateways: Mutex<BTreeSet<IpAddr>>,
     /// Held during [`Layer2::set`], so that two calls do not mix.
     setting: tokio::sync::Mutex<()>,
@@ -119,9 +119,9 @@ impl Layer2 {
 
         let workers = Workers::default();
         tasks.spawn(wake_on_change(interfaces.clone(), Arc::clone(&workers)));
-        let (vips, followed) = watch::channel(BTreeMap::new());
-        let (again, forgotten) = mpsc::unbounded_channel();
-        tasks.spawn(groups::follow(interfaces.clone(), followed, forgotten));
+        let (vips, vips_receiver) = watch::channel(BTreeMap::new());
+        let (rejoin, rejoin_receiver) = mpsc::unbounded_channel();
+        tasks.spawn(groups::follow(interfaces.clone(), vips_receiver, rejoin_receiver));
 
         let layer2 = Self {
             config,
@@ -129,7 +129,7 @@ impl Layer2 {
             fences: Mutex::default(),
             workers,
             vips,
-            again,
+            rejoin,
             gateways: Mutex::default(),
             setting: tokio::sync::Mutex::new(()),
             counters: Mutex::default(),
@@ -195,7 +195,7 @@ impl Layer2 {
     /// Also joins the multicast groups of IPv6 vips again.
     pub fn announce(&self, interface: &InterfaceName, vips: &BTreeSet<IpAddr>) {
         // Fails only when the runtime ends.
-        let _ = self.again.send((interface.clone(), vips.clone()));
+        let _ = self.rejoin.send((interface.clone(), vips.clone()));
         if let Some(worker) = lock(&self.workers).get(interface) {
             worker.mailbox.change(|wanted| wanted.again.extend(vips));
         }
@@ -255,23 +255,11 @@ impl Layer2 {
         let mut outcome = Ok(());
         let mut waits = Vec::new();
         {
+            // The lock must be released before the wait.
             let mut workers = lock(&self.workers);
-            for (name, vips) in desired {
-                if vips.is_empty() {
-                    continue;
-                }
-
-                if !workers.contains_key(name) {
-                    match self.spawn(name) {
-                        Ok(worker) => {
-                            workers.insert(name.clone(), worker);
-                        }
-                        Err(source) => {
-                            let interface = name.clone();
-                            outcome = outcome.and(Err(SetError::Start { interface, source }));
-                        }
-                    }
-                }
+            for (name, vips) in desired.iter().filter(|(_, vips)| !vips.is_empty()) {
+                let started = self.ensure_worker(&mut workers, name);
+                outcome = outcome.and(started);
 
                 if let Some(worker) = workers.get(name)
                     && worker.mailbox.vips() != *vips
@@ -282,7 +270,20 @@ impl Layer2 {
             }
         }
 
-        outcome.and(self.wait_for(waits).await)
+        let waited = self.wait_for(waits).await;
+        outcome.and(waited)
+    }
+
+    fn ensure_worker(
+        &self,
+        workers: &mut BTreeMap<InterfaceName, Worker>,
+        name: &InterfaceName,
+    ) -> Result<(), SetError> {
+        if !workers.contains_key(name) {
+            let worker = self.spawn(name).map_err(|source| SetError::Start { interface: name.clone(), source })?;
+            workers.insert(name.clone(), worker);
+        }
+        Ok(())
     }
 
     async fn wait_for(&self, waits: Vec<(InterfaceName, watch::Receiver<u64>, u64)>) -> Result<(), SetError> {
@@ -320,7 +321,7 @@ impl Layer2 {
         let driver = Driver {
             interface: name.clone(),
             mailbox: Arc::clone(&mailbox),
-            fence: lock(&self.fences).of(name),
+            fence: lock(&self.fences).get_or_create(name),
             interfaces: self.interfaces.clone(),
             observations: self.observations.clone(),
             counters,
@@ -329,6 +330,8 @@ impl Layer2 {
             floods: Floods::new(self.config.limits.flood),
             realtime: self.config.realtime,
             of_vips: VipCounters::default(),
+            known_fence: None,
+            known_interfaces: None,
         };
         let thread = std::thread::Builder::new().name(format!("arp-{name}")).spawn(move || driver.run())?;
         Ok(Worker { mailbox, progress: applied, thread })

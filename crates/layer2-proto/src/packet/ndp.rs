@@ -80,11 +80,7 @@ impl Packet {
             return Err(DropReason::Truncated);
         }
 
-        let kind = match (ip.get_version(), ip.get_next_header(), message.first().copied().map(Icmpv6Type)) {
-            (6, IpNextHeaderProtocols::Icmpv6, Some(Icmpv6Types::NeighborSolicit)) => Kind::Solicitation,
-            (6, IpNextHeaderProtocols::Icmpv6, Some(Icmpv6Types::NeighborAdvert)) => Kind::Advertisement,
-            _ => return Err(DropReason::NotNdp),
-        };
+        let kind = message_kind(&ip).ok_or(DropReason::NotNdp)?;
 
         //= https://www.rfc-editor.org/rfc/rfc4861#section-7.1.1
         //# - The IP Hop Limit field has a value of 255, i.e., the packet
@@ -148,8 +144,15 @@ impl Packet {
         let is_probe = self.kind == Kind::Solicitation && self.source.is_unspecified();
         let length = if is_probe { MESSAGE_LEN } else { MESSAGE_LEN + OPTION_LEN };
         let (header, message) = bytes.split_at_mut(IPV6_LEN);
-        let message = message.get_mut(..length).unwrap_or_default();
+        self.write_message(message.get_mut(..length).unwrap_or_default());
+        self.write_ipv6_header(header, length);
 
+        let header = Header { destination: self.frame_destination(station), source: self.sender_mac };
+        Frame::new(header, EtherTypes::Ipv6, bytes.get(..IPV6_LEN + length).unwrap_or_default())
+    }
+
+    fn write_message(&self, message: &mut [u8]) {
+        // The option is written first, because the checksum covers it. The message of a probe has no room for it.
         if let Some(mut option) = message.get_mut(MESSAGE_LEN..).and_then(MutableNdpOptionPacket::new) {
             option.set_option_type(option_type(self.kind));
             option.set_length(1);
@@ -170,18 +173,17 @@ impl Packet {
                 ipv6_checksum(fields.packet(), 1, &[], &self.source, &self.destination, IpNextHeaderProtocols::Icmpv6);
             fields.set_checksum(checksum);
         }
+    }
 
+    fn write_ipv6_header(&self, header: &mut [u8], payload_length: usize) {
         if let Some(mut ip) = MutableIpv6Packet::new(header) {
             ip.set_version(6);
-            ip.set_payload_length(u16::try_from(length).unwrap_or_default());
+            ip.set_payload_length(u16::try_from(payload_length).unwrap_or_default());
             ip.set_next_header(IpNextHeaderProtocols::Icmpv6);
             ip.set_hop_limit(HOP_LIMIT);
             ip.set_source(self.source);
             ip.set_destination(self.destination);
         }
-
-        let header = Header { destination: self.frame_destination(station), source: self.sender_mac };
-        Frame::new(header, EtherTypes::Ipv6, bytes.get(..IPV6_LEN + length).unwrap_or_default())
     }
 
     /// The destination of a frame with this packet, if the frame is for `station`.
@@ -232,6 +234,18 @@ impl Packet {
     #[must_use]
     pub fn announcement(mac: MacAddr, vip: Ipv6Addr) -> Self {
         Self { kind: Kind::Advertisement, sender_mac: mac, source: vip, destination: ALL_NODES, target: vip }
+    }
+}
+
+/// `None` if the packet is neither a solicitation nor an advertisement.
+fn message_kind(ip: &Ipv6Packet<'_>) -> Option<Kind> {
+    if ip.get_version() != 6 || ip.get_next_header() != IpNextHeaderProtocols::Icmpv6 {
+        return None;
+    }
+    match Icmpv6Type(*ip.payload().first()?) {
+        Icmpv6Types::NeighborSolicit => Some(Kind::Solicitation),
+        Icmpv6Types::NeighborAdvert => Some(Kind::Advertisement),
+        _ => None,
     }
 }
 
