@@ -120,6 +120,10 @@ impl Fsm {
         self.link.as_ref().map(|link| link.initiator)
     }
 
+    pub(crate) fn is_waiting_for_connection(&self) -> bool {
+        self.state == State::Active && self.link.is_none()
+    }
+
     /// True if the TCP connection is up, but our OPEN is not sent yet.
     pub(crate) fn is_open_pending(&self) -> bool {
         matches!(self.state, State::Connect | State::Active) && self.link.as_ref().is_some_and(|link| link.is_up)
@@ -172,15 +176,7 @@ impl Fsm {
                 self.connect(context);
             }
             Event::MayOpen => self.open_if_allowed(context),
-            Event::ConnectionUp(id, initiator) => {
-                self.timers.stop(Timer::ConnectRetry);
-                let received = match self.link.take() {
-                    Some(link) if link.id == id => link.received,
-                    _ => Vec::new(),
-                };
-                self.link = Some(Link { id, initiator, is_up: true, received });
-                self.open_if_allowed(context);
-            }
+            Event::ConnectionUp(id, initiator) => self.on_connection_up(context, id, initiator),
             Event::ConnectionFailed => self.enter_active(context, DownReason::ConnectFailed),
 
             // These events send no NOTIFICATION before our OPEN: SendNOTIFICATIONwithoutOPEN is off (RFC 4271
@@ -325,6 +321,16 @@ impl Fsm {
         context.outputs.push_back(Output::Connect(id));
     }
 
+    fn on_connection_up(&mut self, context: &mut Context<'_>, id: ConnectionId, initiator: Initiator) {
+        self.timers.stop(Timer::ConnectRetry);
+        let received = match self.link.take() {
+            Some(link) if link.id == id => link.received,
+            _ => Vec::new(),
+        };
+        self.link = Some(Link { id, initiator, is_up: true, received });
+        self.open_if_allowed(context);
+    }
+
     fn open_if_allowed(&mut self, context: &mut Context<'_>) {
         if self.is_open_pending() && context.may_open {
             self.send_open(context);
@@ -432,6 +438,7 @@ impl Fsm {
         self.close_link(context);
         self.timers.stop_all();
 
+        // The IdleHoldTimer starts the next attempt. After a stop, there is none.
         if !matches!(reason, DownReason::Stopped(_)) {
             let mut wait = context.idle_hold;
             if reason.is_other_session() {

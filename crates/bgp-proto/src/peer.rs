@@ -132,6 +132,7 @@ impl Peer {
             Input::LinkDown(id) if !self.config.is_internal() => {
                 self.on_connection(id, Event::End(DownReason::LinkDown, None));
             }
+            // The packets of an internal session may take another route.
             Input::LinkDown(_) => {}
         }
     }
@@ -216,7 +217,7 @@ impl Peer {
         let is_active_now = self.config.passive && !config.passive;
         self.config = config;
         self.rib_out.set_own(self.config.own);
-        if is_active_now && self.first.state == State::Active && self.first.link.is_none() {
+        if is_active_now && self.first.is_waiting_for_connection() {
             // The timer of a passive peer does not run, so nothing else would start the first attempt.
             self.step(Slot::First, Event::Timer(Timer::ConnectRetry));
         }
@@ -269,11 +270,12 @@ impl Peer {
             self.refuse_connection(id);
             return;
         }
-        if self.first.state == State::Active && self.first.link.is_none() {
+        if self.first.is_waiting_for_connection() {
             self.step(Slot::First, event);
             return;
         }
 
+        // There are only two slots, so a third connection must replace one of the others.
         if self.second.is_some() {
             let Some(abandoned) = self.abandoned_slot() else {
                 self.refuse_connection(id);
@@ -311,13 +313,12 @@ impl Peer {
     /// Passes an event to one state machine, and handles the start or the end of a session that follows.
     fn step(&mut self, slot: Slot, event: Event) {
         let Some(before) = self.fsm(slot).map(|fsm| fsm.state) else { return };
+        // The event may close the connection, and the report of its end needs the number.
         let connection = self.link_of(slot);
         let is_new_connection = matches!(event, Event::ConnectionUp(..));
-        self.reset_failures_if_stable(slot);
 
-        let first_new_output = self.outputs.len();
-        self.with_fsm(slot, |fsm, context| fsm.handle(context, event));
-        self.count_sent(first_new_output);
+        self.reset_failures_if_stable(slot);
+        self.dispatch_event(slot, event);
 
         let Some(fsm) = self.fsm_mut(slot) else { return };
         let after = fsm.state;
@@ -341,6 +342,13 @@ impl Peer {
             }
             self.report_end(ended, connection, has_other_connection);
         }
+    }
+
+    /// Runs the state machine, and counts the messages that it sends.
+    fn dispatch_event(&mut self, slot: Slot, event: Event) {
+        let first_new_output = self.outputs.len();
+        self.with_fsm(slot, |fsm, context| fsm.handle(context, event));
+        self.count_sent(first_new_output);
     }
 
     fn count_failure(&mut self, reason: &DownReason) {

@@ -33,7 +33,7 @@ enum Held {
 }
 
 impl Held {
-    fn is(self, wanted: Option<AttributesId>) -> bool {
+    fn matches(self, wanted: Option<AttributesId>) -> bool {
         match (self, wanted) {
             (Self::Nothing, None) => true,
             (Self::Attributes(held), Some(wanted)) => held == wanted,
@@ -137,6 +137,25 @@ impl Sets {
     fn retain(&mut self, used: &BTreeSet<AttributesId>) {
         self.by_attributes.retain(|_, id| used.contains(id));
         self.by_id.retain(|id, _| used.contains(id));
+    }
+}
+
+/// Many routes share one allocation of attributes, so the key is its address. Valid only while the routes exist.
+#[derive(Default)]
+struct EncodingCache(BTreeMap<(IpFamily, *const RouteAttributes), Result<AttributesId, Withheld>>);
+
+impl EncodingCache {
+    fn encode_once(
+        &mut self,
+        attributes: &Arc<RouteAttributes>,
+        family: IpFamily,
+        session: &Session,
+        sets: &mut Sets,
+    ) -> Result<AttributesId, Withheld> {
+        *self.0.entry((family, Arc::as_ptr(attributes))).or_insert_with(|| {
+            let encoded = session.encode(attributes, family)?;
+            Ok(sets.intern(family, encoded))
+        })
     }
 }
 
@@ -266,8 +285,7 @@ impl RibOut {
 
     /// Sets `wanted` for each desired route that the session can carry, and counts the withheld routes.
     fn set_wanted_attributes(&mut self, session: &Session) {
-        // Routes share their attributes, so each allocation is encoded only once.
-        let mut ids: BTreeMap<(IpFamily, *const RouteAttributes), Result<AttributesId, Withheld>> = BTreeMap::new();
+        let mut cache = EncodingCache::default();
         let mut current_prefix = None;
         let mut paths_of_prefix = 0;
 
@@ -285,15 +303,12 @@ impl RibOut {
                 current_prefix = Some(prefix);
                 paths_of_prefix = 0;
             }
-            if paths_of_prefix >= negotiated.add_path.map_or(1, |limit| limit.get()) {
+            let max_paths = negotiated.add_path.map_or(1, |limit| limit.get());
+            if paths_of_prefix >= max_paths {
                 continue;
             }
 
-            let id = *ids.entry((family, Arc::as_ptr(attributes))).or_insert_with(|| {
-                let encoded = session.encode(attributes, family)?;
-                Ok(self.sets.intern(family, encoded))
-            });
-            match id {
+            match cache.encode_once(attributes, family, session, &mut self.sets) {
                 Ok(id) => {
                     paths_of_prefix += 1;
                     let path_id = if negotiated.add_path.is_some() { key.path_id } else { 0 };
@@ -304,6 +319,7 @@ impl RibOut {
         }
     }
 
+    /// Sorts the routes that differ from the peer's table by the message that they need. Drops unused attributes.
     fn find_pending_routes(&mut self) {
         self.announce.clear();
         self.withdraw.clear();
@@ -316,7 +332,7 @@ impl RibOut {
                 used.insert(held);
             }
 
-            if entry.held.is(entry.wanted) {
+            if entry.held.matches(entry.wanted) {
                 continue;
             }
             match entry.wanted {

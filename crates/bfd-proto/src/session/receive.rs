@@ -1,6 +1,6 @@
 //! Handles a received datagram: RFC 5880 §6.8.6, in the order of the RFC.
 
-use super::{Output, Session, StateChangeCause};
+use super::{Output, Remote, Session, StateChangeCause};
 use crate::packet::Packet;
 use crate::{Diagnostic, DropReason, State};
 
@@ -35,13 +35,15 @@ impl Session {
             return Err(DropReason::Ttl);
         }
 
-        self.remote.discriminator = Some(packet.my_discriminator);
-        self.remote.state = packet.state;
-        self.remote.diagnostic = packet.diagnostic;
-        self.remote.demand = packet.demand;
-        self.remote.required_min_rx = packet.required_min_rx;
-        self.remote.desired_min_tx = packet.desired_min_tx;
-        self.remote.detect_mult = Some(packet.detect_mult);
+        self.remote = Remote {
+            discriminator: Some(packet.my_discriminator),
+            state: packet.state,
+            diagnostic: packet.diagnostic,
+            demand: packet.demand,
+            required_min_rx: packet.required_min_rx,
+            desired_min_tx: packet.desired_min_tx,
+            detect_mult: Some(packet.detect_mult),
+        };
 
         let has_poll_ended = self.poll.received(packet.is_final);
         if has_poll_ended {

@@ -58,7 +58,11 @@ impl Session {
         let interval = self.transmit_micros();
         if !self.is_periodic() {
             self.periodic.next = None;
-        } else if self.periodic.next.is_none_or(|(_, used)| used != interval) {
+            return;
+        }
+
+        let is_scheduled = self.periodic.next.is_some_and(|(_, scheduled_interval)| scheduled_interval == interval);
+        if !is_scheduled {
             //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
             //# The transmit interval MUST be recalculated whenever
             //# bfd.DesiredMinTxInterval changes, or whenever bfd.RemoteMinRxInterval
@@ -139,6 +143,7 @@ impl Session {
         //# transmission interval.
         let longest = if self.config.detect_mult.get() == 1 { nanos / 10 * 9 } else { nanos };
 
+        // Choose among the multiples of a step, so that several sessions send in one wake-up.
         let step = (nanos / STEPS).max(1);
         let first_step = last.as_nanos().saturating_add(shortest).div_ceil(step);
         let last_step = last.as_nanos().saturating_add(longest) / step;

@@ -22,23 +22,20 @@ impl Peer {
 
         let is_kept = match existing.state {
             State::OpenConfirm => self.is_preferred(slot, existing, negotiated),
-            State::Established => {
-                //= https://www.rfc-editor.org/rfc/rfc4271#section-6.8
-                //# Unless allowed via configuration, a connection collision with an
-                //# existing BGP connection that is in the Established state causes
-                //# closing of the newly created connection.
-                //
-                // A peer that can restart has lost the session if it sends an OPEN on a new connection. It now waits
-                // for our routes (RFC 4724 §5). ironlb stores none of its routes, so nothing is lost. A new connection
-                // without an OPEN proves nothing.
-                if self.may_have_restarted(existing) {
-                    //= https://www.rfc-editor.org/rfc/rfc4724#section-4.2
-                    //# the previous TCP session MUST be closed, and the new one retained.
-                    self.step(other, Event::End(DownReason::PeerRestarted, None));
-                    return true;
-                }
-                false
+            // A peer that can restart has lost the session if it sends an OPEN on a new connection. It now waits for
+            // our routes (RFC 4724 §5). ironlb stores none of its routes, so nothing is lost. A new connection without
+            // an OPEN proves nothing.
+            State::Established if self.may_have_restarted(existing) => {
+                //= https://www.rfc-editor.org/rfc/rfc4724#section-4.2
+                //# the previous TCP session MUST be closed, and the new one retained.
+                self.step(other, Event::End(DownReason::PeerRestarted, None));
+                return true;
             }
+            //= https://www.rfc-editor.org/rfc/rfc4271#section-6.8
+            //# Unless allowed via configuration, a connection collision with an
+            //# existing BGP connection that is in the Established state causes
+            //# closing of the newly created connection.
+            State::Established => false,
             State::Idle | State::Active | State::Connect | State::OpenSent => return true,
         };
 

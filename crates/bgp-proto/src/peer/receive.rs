@@ -49,6 +49,7 @@ impl Peer {
             Ok(frame) => frame?,
             Err(error) => {
                 self.step(slot, Event::Fault(error.into(), error.notification()));
+                // After an invalid header, the start of the next message is unknown.
                 return Some(stream.len());
             }
         };
