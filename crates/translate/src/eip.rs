@@ -300,9 +300,8 @@ fn sorted(mut holders: Vec<ServiceId>) -> Box<[ServiceId]> {
     holders.into()
 }
 
-fn status(object: &api::Eip) -> EipStatus {
-    let Some(given) = &object.status else { return EipStatus::default() };
-
+/// Reads `status.used`. Also returns true if an entry is invalid.
+fn read_used(given: &api::EipStatus) -> (BTreeMap<IpAddr, Vec<ServiceId>>, bool) {
     let mut used: BTreeMap<IpAddr, Vec<ServiceId>> = BTreeMap::new();
     let mut has_unreadable_used = false;
     for (address, holders) in given.used.iter().flatten() {
@@ -319,6 +318,12 @@ fn status(object: &api::Eip) -> EipStatus {
             }
         }
     }
+    (used, has_unreadable_used)
+}
+
+fn status(object: &api::Eip) -> EipStatus {
+    let Some(given) = &object.status else { return EipStatus::default() };
+    let (used, has_unreadable_used) = read_used(given);
 
     EipStatus {
         occupied: given.occupied.unwrap_or(false),

@@ -38,7 +38,8 @@ pub fn daemon_set(object: &DaemonSet) -> Option<OtherLoadBalancer> {
 
     let (product, serves_classless) = match meta.name.as_deref()? {
         "speaker" | "metallb-speaker" if is_labeled(meta, "metallb") => {
-            (Product::MetalLb, !containers.iter().any(|container| has_flag(container, "lb-class")))
+            let needs_class = containers.iter().any(|container| has_flag(container, "lb-class"));
+            (Product::MetalLb, !needs_class)
         }
         "kube-vip-ds" | "kube-vip" => {
             if !has_setting(containers, "svc_enable", true) {
@@ -49,7 +50,8 @@ pub fn daemon_set(object: &DaemonSet) -> Option<OtherLoadBalancer> {
             (Product::KubeVip, !needs_class)
         }
         "lbnodeagent" => {
-            (Product::PureLb, containers.iter().any(|c| variable(c, "DEFAULT_ANNOUNCER") == Some("PureLB")))
+            let is_default = containers.iter().any(|c| variable(c, "DEFAULT_ANNOUNCER") == Some("PureLB"));
+            (Product::PureLb, is_default)
         }
         _ => return None,
     };

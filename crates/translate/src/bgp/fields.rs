@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ironlb_api as api;
-use ironlb_api::bgp_peer::{PeerConf, Transport};
+use ironlb_api::bgp_peer::{AfiSafi, PeerConf, Transport};
 use ironlb_model::{Asn, GracefulRestart};
 
 use crate::problems::{Problems, non_blank};
@@ -15,7 +15,7 @@ pub(super) fn read_graceful_restart(
     problems: &mut Problems,
 ) -> Option<GracefulRestart> {
     // RFC 4724 section 3: the restart time is a field of 12 bits.
-    const MOST: u16 = 4095;
+    const MAX_RESTART_TIME: u16 = 4095;
     let given = given?;
     let api::GracefulRestart {
         enabled,
@@ -38,7 +38,7 @@ pub(super) fn read_graceful_restart(
 
     let path = format!("{field}.restartTime");
     let time = restart_time.filter(|time| *time != 0);
-    let time = problems.number(&path, time, 1..=MOST, &format!("ironlb uses {DEFAULT_RESTART_TIME} s"));
+    let time = problems.number(&path, time, 1..=MAX_RESTART_TIME, &format!("ironlb uses {DEFAULT_RESTART_TIME} s"));
     Some(GracefulRestart {
         restart_time: Duration::from_secs(time.unwrap_or(DEFAULT_RESTART_TIME).into()),
         helper_only: helper_only.unwrap_or(false),
@@ -83,15 +83,18 @@ pub(super) fn report_ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Pro
     );
 
     for (index, entry) in spec.afi_safis.iter().flatten().enumerate() {
-        let path = format!("spec.afiSafis[{index}]");
-        let is_off = entry.config.as_ref().is_some_and(|config| config.enabled == Some(false));
-        let why = "every listed family is enabled: remove the family from the list";
-        problems.without_effect(&format!("{path}.config.enabled"), is_off, why);
-
-        let receives = entry.add_paths.as_ref().and_then(|paths| paths.config.as_ref()).and_then(|c| c.receive);
-        let field = format!("{path}.addPaths.config.receive");
-        problems.without_effect(&field, receives == Some(true), NOTHING_IS_IMPORTED);
+        report_ignored_in_family(&format!("spec.afiSafis[{index}]"), entry, problems);
     }
+}
+
+fn report_ignored_in_family(path: &str, entry: &AfiSafi, problems: &mut Problems) {
+    let is_off = entry.config.as_ref().is_some_and(|config| config.enabled == Some(false));
+    let why = "every listed family is enabled: remove the family from the list";
+    problems.without_effect(&format!("{path}.config.enabled"), is_off, why);
+
+    let add_paths = entry.add_paths.as_ref().and_then(|paths| paths.config.as_ref());
+    let receives = add_paths.is_some_and(|config| config.receive == Some(true));
+    problems.without_effect(&format!("{path}.addPaths.config.receive"), receives, NOTHING_IS_IMPORTED);
 }
 
 fn report_ignored_in_peer_conf(conf: &PeerConf, problems: &mut Problems) {

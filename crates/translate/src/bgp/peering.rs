@@ -59,14 +59,15 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
     let password = read_password(conf.auth_password.as_deref(), password_secret_ref.as_ref(), problems);
     let afi_safis = afi_safis.as_deref().unwrap_or_default();
     let families = neighbor.map(|neighbor| read_families(afi_safis, add_paths.as_ref(), neighbor, problems));
+
     let has_source_address = non_blank(source_address.as_deref()).is_some();
     let source_address = read_source_address(source_address.as_deref(), neighbor, problems);
     let source_interface = read_source_interface(source_interface.as_deref(), has_source_address, neighbor, problems);
+
     let node_selector = problems.selector("spec.nodeSelector", node_selector.as_ref());
     let distance = read_distance(ebgp_multihop.as_ref(), ttl_security.as_ref(), problems);
     let timers = read_timers(timers.as_ref(), problems);
-    let port = remote_port.filter(|port| *port != 0);
-    let port = problems.number("spec.transport.remotePort", port, 1..=u16::MAX, "ironlb uses 179").unwrap_or(BGP_PORT);
+    let port = read_remote_port(remote_port, problems);
     let graceful_restart = read_graceful_restart("spec.gracefulRestart", graceful_restart.as_ref(), problems);
     let bfd = read_bfd(bfd.as_ref(), problems);
     let private = read_private_as(conf.remove_private_as.as_deref(), problems);
@@ -90,6 +91,12 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
         source_interface: source_interface.ok()?,
         as_path: AsPathSettings { private, replace_peer: conf.replace_peer_as },
     })
+}
+
+/// As in OpenELB, 0 means the default.
+fn read_remote_port(given: Option<i64>, problems: &mut Problems) -> u16 {
+    let port = given.filter(|port| *port != 0);
+    problems.number("spec.transport.remotePort", port, 1..=u16::MAX, "ironlb uses 179").unwrap_or(BGP_PORT)
 }
 
 /// `spec.conf`, merged with `spec.config` of v1alpha1.
@@ -200,6 +207,7 @@ fn default_gateway(word: &str, interface: Option<InterfaceName>, problems: &mut 
     Some(Neighbor::DefaultGateway { family, interface })
 }
 
+/// An address takes precedence over discovery. An interface alone means an unnumbered session.
 fn read_neighbor(
     address: Option<&str>,
     interface: Option<&str>,
@@ -216,27 +224,21 @@ fn read_neighbor(
         }
     };
 
-    let address = non_blank(address);
-    if address.is_none()
-        && let Some(word) = discovery
-    {
+    if non_blank(address).is_some() {
+        let why = "spec.conf.neighborAddress overrides it; remove one of them";
+        problems.without_effect(DISCOVERY, discovery.is_some(), why);
+        let address = problems.address(ADDRESS, address, "no session is started")?;
+        return neighbor_at(address, interface).map_err(|message| problems.invalid(ADDRESS, message)).ok();
+    }
+    if let Some(word) = discovery {
         return default_gateway(word, interface, problems);
     }
-    problems.without_effect(
-        DISCOVERY,
-        discovery.is_some(),
-        "spec.conf.neighborAddress overrides it; remove one of them",
-    );
-
-    if address.is_none() {
-        if interface.is_none() {
-            problems.invalid(ADDRESS, "the peer's address is missing, so no session is started".to_owned());
-        }
-        return interface.map(Neighbor::Interface);
+    if let Some(interface) = interface {
+        return Some(Neighbor::Interface(interface));
     }
 
-    let address = problems.address(ADDRESS, address, "no session is started")?;
-    neighbor_at(address, interface).map_err(|message| problems.invalid(ADDRESS, message)).ok()
+    problems.invalid(ADDRESS, "the peer's address is missing, so no session is started".to_owned());
+    None
 }
 
 /// Fails if the address is not unicast, or if it is link-local and has no interface.
@@ -260,21 +262,25 @@ fn read_password(
     problems: &mut Problems,
 ) -> Result<Option<Password>, Reported> {
     let plain = plain.filter(|text| !text.is_empty());
-    if let Some(PasswordSecretRef { name, key }) = secret {
-        let Some(name) = name.clone().filter(|name| !name.is_empty()) else {
-            let message =
-                "the name of the Secret is missing; until this is corrected, no session is started".to_owned();
-            problems.invalid("spec.passwordSecretRef.name", message);
-            return Err(Reported);
-        };
-        if plain.is_some() {
-            let message = "spec.passwordSecretRef takes precedence: remove the plain text password".to_owned();
-            problems.add("spec.conf.authPassword", IssueReason::Ignored, message);
-        }
-        let key = key.clone().filter(|key| !key.is_empty());
-        return Ok(Some(Password::Secret { name, key: key.unwrap_or_else(|| PASSWORD_KEY.to_owned()) }));
+    let Some(PasswordSecretRef { name, key }) = secret else {
+        return read_plain_password(plain, problems);
+    };
+
+    let Some(name) = name.clone().filter(|name| !name.is_empty()) else {
+        let message = "the name of the Secret is missing; until this is corrected, no session is started".to_owned();
+        problems.invalid("spec.passwordSecretRef.name", message);
+        return Err(Reported);
+    };
+    if plain.is_some() {
+        let message = "spec.passwordSecretRef takes precedence: remove the plain text password".to_owned();
+        problems.add("spec.conf.authPassword", IssueReason::Ignored, message);
     }
 
+    let key = key.as_deref().filter(|key| !key.is_empty()).unwrap_or(PASSWORD_KEY);
+    Ok(Some(Password::Secret { name, key: key.to_owned() }))
+}
+
+fn read_plain_password(plain: Option<&str>, problems: &mut Problems) -> Result<Option<Password>, Reported> {
     match plain {
         Some(text) if text.len() > MAX_PASSWORD => {
             let message = format!(

@@ -32,35 +32,42 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
             problems.invalid(&field, format!("{problem}; until this is corrected, the Eip allocates no addresses"));
         }
 
-        let outside_pool = Pool::new(&ranges, pool.ranges());
-        if !pool.is_empty()
-            && let Some(outside) = outside_pool.ranges().first()
-        {
-            problems.invalid(
-                &field,
-                format!(
-                    "this Eip does not allocate {outside}: \
-                     add the address to spec.address, remove it from spec.exclude, or remove it here"
-                ),
-            );
-        }
+        report_outside_pool(&field, &ranges, pool, problems);
 
         let mut addresses = Vec::new();
-        for range in Pool::new(&ranges, &[]).ranges() {
-            if let Some((shared, first)) = reserved.overlapping(*range).first().copied() {
-                problems.invalid(
-                    &field,
-                    format!(
-                        "{shared} is also in spec.reservations[{first}], which takes precedence: \
-                         remove it from one of the two"
-                    ),
-                );
-            }
+        let merged = Pool::new(&ranges, &[]);
+        for range in merged.ranges() {
+            report_overlap(&field, *range, &reserved, problems);
             addresses.extend(reserved.reserve(*range, index));
         }
         read.push(Reservation { index, addresses: Pool::new(&addresses, &[]), reservee });
     }
     (read, unreadable)
+}
+
+fn report_outside_pool(field: &str, ranges: &[AddressRange], pool: &Pool, problems: &mut Problems) {
+    // With an empty pool, the mistake is not in the reservation.
+    if pool.is_empty() {
+        return;
+    }
+
+    let outside_pool = Pool::new(ranges, pool.ranges());
+    if let Some(outside) = outside_pool.ranges().first() {
+        let message = format!(
+            "this Eip does not allocate {outside}: \
+             add the address to spec.address, remove it from spec.exclude, or remove it here"
+        );
+        problems.invalid(field, message);
+    }
+}
+
+fn report_overlap(field: &str, range: AddressRange, reserved: &Reserved, problems: &mut Problems) {
+    if let Some((shared, earlier)) = reserved.overlapping(range).first() {
+        let message = format!(
+            "{shared} is also in spec.reservations[{earlier}], which takes precedence: remove it from one of the two"
+        );
+        problems.invalid(field, message);
+    }
 }
 
 /// The Services of an entry. Fails unless the entry has either a namespace and a name, or a valid selector.

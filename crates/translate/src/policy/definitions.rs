@@ -6,7 +6,7 @@ use ironlb_model::{
     Asn, Comparison, IpFamily, IssueReason, MatchOption, RouteAction, RouteCondition, SetOption, Statement,
 };
 
-use super::file::{BgpActions, Conditions, WrittenStatement};
+use super::file::{BgpActions, BgpConditions, Conditions, WrittenStatement};
 use super::sets::{Sets, prefix};
 use super::{Problems, disposition};
 use crate::bgp::{community, large_community};
@@ -49,7 +49,14 @@ fn conditions(given: &Conditions, sets: &Sets) -> Result<Vec<RouteCondition>, St
         ));
     }
 
-    let given = &given.bgp_conditions;
+    all.extend(bgp_set_conditions(&given.bgp_conditions, sets)?);
+    all.extend(bgp_value_conditions(&given.bgp_conditions)?);
+    Ok(all)
+}
+
+/// The `bgp-conditions` that refer to a defined set.
+fn bgp_set_conditions(given: &BgpConditions, sets: &Sets) -> Result<Vec<RouteCondition>, String> {
+    let mut all = Vec::new();
     if let Some(set) = &given.match_community_set {
         let members = find_set(&sets.communities, &set.community_set)?;
         all.push(RouteCondition::Community(match_option(&set.match_set_options)?, members));
@@ -68,7 +75,12 @@ fn conditions(given: &Conditions, sets: &Sets) -> Result<Vec<RouteCondition>, St
             find_set(&sets.as_paths, &set.as_path_set)?,
         ));
     }
+    Ok(all)
+}
 
+/// The `bgp-conditions` that contain their own values.
+fn bgp_value_conditions(given: &BgpConditions) -> Result<Vec<RouteCondition>, String> {
+    let mut all = Vec::new();
     if let Some(length) = &given.as_path_length {
         let comparison = match length.operator.as_str() {
             "eq" => Comparison::Equal,
@@ -133,13 +145,7 @@ fn actions(given: &BgpActions) -> Result<Vec<RouteAction>, String> {
     all.extend(med(&given.set_med)?);
     all.extend(given.set_local_pref.map(RouteAction::LocalPref));
     if let Some(set) = &given.set_as_path_prepend {
-        let number = match set.asn.as_str() {
-            "last-as" => None,
-            text => Some(
-                text.parse().ok().and_then(Asn::new).ok_or_else(|| format!("invalid AS number {}", quoted(text)))?,
-            ),
-        };
-        all.push(RouteAction::Prepend(number, set.repeat_n));
+        all.push(RouteAction::Prepend(prepended_asn(&set.asn)?, set.repeat_n));
     }
 
     match given.set_next_hop.as_str() {
@@ -152,6 +158,15 @@ fn actions(given: &BgpActions) -> Result<Vec<RouteAction>, String> {
         }
     }
     Ok(all)
+}
+
+/// `None` stands for `last-as`.
+fn prepended_asn(text: &str) -> Result<Option<Asn>, String> {
+    if text == "last-as" {
+        return Ok(None);
+    }
+    let asn = text.parse().ok().and_then(Asn::new);
+    asn.map(Some).ok_or_else(|| format!("invalid AS number {}", quoted(text)))
 }
 
 /// `100` sets the MED, `+10` and `-10` change it.

@@ -19,15 +19,7 @@ type Written<'o> = (RequestSource, &'o str);
 pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service, problems: &mut Problems) {
     let mut details = RequestDetails::default();
     read_addresses(meta, spec, service, &mut details, problems);
-
-    let eips = rank_annotations(meta, Request::Eip, &service.record, &mut details);
-    if let Some((source, text)) = pick_winner(&eips, Request::Eip, &mut details) {
-        if text.len() > MAX_REQUEST {
-            problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: list fewer Eips"));
-        }
-        service.wanted_eip = eip_name(Some(cut(text, MAX_REQUEST)));
-        service.eip_source = Some(source);
-    }
+    read_eip(meta, service, &mut details, problems);
 
     // A new key moves no address, so the record does not matter here.
     let key = pick_winner(&find_annotations(meta, Request::SharingKey), Request::SharingKey, &mut details);
@@ -57,15 +49,8 @@ fn rank_annotations<'o>(
 ) -> Vec<Written<'o>> {
     let mut all = find_annotations(meta, request);
 
-    // ironlb's annotation loses its precedence if it only copies a value that was overridden before.
-    if let [(source, own), (_, next), ..] = all[..]
-        && source.is_own()
-    {
-        let is_copy = record.overridden.iter().any(|value| agree(request, value, own));
-        // If the next value was overridden too, the user has removed the annotation that took precedence.
-        if is_copy && record.overridden.iter().all(|value| value != next) {
-            all.swap(0, 1);
-        }
+    if is_first_a_copy(&all, request, record) {
+        all.swap(0, 1);
     }
 
     // While ironlb's annotation takes precedence, each change of its value is a new request.
@@ -79,6 +64,20 @@ fn rank_annotations<'o>(
         }
     }
     all
+}
+
+/// True if ironlb's annotation comes first, but only copies a value that was overridden before. It then loses its
+/// precedence.
+fn is_first_a_copy(all: &[Written<'_>], request: Request, record: &Record) -> bool {
+    let [(source, first), (_, second), ..] = *all else { return false };
+    if !source.is_own() {
+        return false;
+    }
+
+    let was_first_overridden = record.overridden.iter().any(|value| agree(request, value, first));
+    // If the second value was overridden too, the user has removed the annotation that took precedence.
+    let was_second_overridden = record.overridden.iter().any(|value| value == second);
+    was_first_overridden && !was_second_overridden
 }
 
 /// True if `other` requests nothing beyond `winner`.
@@ -105,6 +104,17 @@ fn pick_winner<'o>(all: &[Written<'o>], request: Request, details: &mut RequestD
     Some((source, text))
 }
 
+fn read_eip(meta: &ObjectMeta, service: &mut Service, details: &mut RequestDetails, problems: &mut Problems) {
+    let all = rank_annotations(meta, Request::Eip, &service.record, details);
+    let Some((source, text)) = pick_winner(&all, Request::Eip, details) else { return };
+
+    if text.len() > MAX_REQUEST {
+        problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: list fewer Eips"));
+    }
+    service.wanted_eip = eip_name(Some(cut(text, MAX_REQUEST)));
+    service.eip_source = Some(source);
+}
+
 fn read_addresses(
     meta: &ObjectMeta,
     spec: &ServiceSpec,
@@ -127,7 +137,8 @@ fn read_addresses(
     }
 
     let spec_address = in_spec.and_then(|(_, text)| requested::parse(text).ok()?.first().copied());
-    // ironlb's annotation can replace any other one. So both of the following rules keep an address for it.
+    // Two rules keep the address of a migrated Service: one for the annotations of other load balancers, and one for
+    // OpenELB's. Both apply to ironlb's annotation, because it can replace either kind.
     if !source.is_read_by_openelb() {
         ignore_old_requests(source, spec_address, service, details);
     }
@@ -153,20 +164,27 @@ fn ignore_old_requests(
         service.request_source = None;
     }
 
-    // `spec.loadBalancerIP` takes the place of the ignored request. Beside ironlb's annotation it moves no address,
-    // because OpenELB's annotation may have overridden it until now.
     if let Some(address) = in_spec
         && ignored.iter().any(|other| IpFamily::of(*other) == IpFamily::of(address))
-        && !(source.is_own() && would_replace(address, service))
     {
-        service.request_source.get_or_insert(RequestSource::LoadBalancerIp);
-        service.requested.push(address);
+        fall_back_to_spec(address, source, service);
     }
 
+    // An ignored annotation does not override `spec.loadBalancerIP`.
     if matches!(details.disagreement, Some((_, RequestSource::LoadBalancerIp))) {
         details.disagreement = None;
     }
     details.ignored = Some((source, ignored));
+}
+
+/// Lets the address in `spec.loadBalancerIP` take the place of an ignored request.
+fn fall_back_to_spec(address: IpAddr, ignored_source: RequestSource, service: &mut Service) {
+    // Beside ironlb's annotation it moves no address, because OpenELB's annotation may have overridden it until now.
+    if ignored_source.is_own() && would_replace(address, service) {
+        return;
+    }
+    service.request_source.get_or_insert(RequestSource::LoadBalancerIp);
+    service.requested.push(address);
 }
 
 /// True if this request would replace an address of the Service, and nothing shows that the user made it later.
