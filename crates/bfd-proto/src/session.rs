@@ -316,7 +316,7 @@ impl Session {
         //# the remote system is aware of the state change.
         //
         // The session continues to send until it is removed. Silence would look like a failure to the peer.
-        self.change(State::AdminDown, Diagnostic::ADMINISTRATIVELY_DOWN, StateChangeCause::Disabled);
+        self.change_state(State::AdminDown, Diagnostic::ADMINISTRATIVELY_DOWN, StateChangeCause::Disabled);
     }
 
     fn lose_peer(&mut self) {
@@ -339,11 +339,11 @@ impl Session {
             //# remote system, and bfd.SessionState is Init or Up, the session has
             //# gone down -- the local system MUST set bfd.SessionState to Down and
             //# bfd.LocalDiag to 1 (Control Detection Time Expired).
-            self.change(State::Down, Diagnostic::DETECTION_TIME_EXPIRED, StateChangeCause::DetectionTimeExpired);
+            self.change_state(State::Down, Diagnostic::DETECTION_TIME_EXPIRED, StateChangeCause::DetectionTimeExpired);
         }
     }
 
-    fn change(&mut self, to: State, diagnostic: Diagnostic, cause: StateChangeCause) {
+    fn change_state(&mut self, to: State, diagnostic: Diagnostic, cause: StateChangeCause) {
         let from = self.state;
         if from == to && self.diagnostic == diagnostic {
             return;

@@ -71,15 +71,15 @@ pub(crate) fn encode_attributes(
 
     // The attributes are sorted by type (RFC 4271 §5).
     let mut writer = AttributeWriter::default();
-    writer.origin();
-    writer.as_path(&path, session.four_octet_as);
+    writer.put_origin();
+    writer.put_as_path(&path, session.four_octet_as);
     if let WireNextHop::V4(address) = next_hop
         && next_hop.is_classic(family)
     {
-        writer.next_hop(address);
+        writer.put_next_hop(address);
     }
     if let Some(med) = *med {
-        writer.med(med);
+        writer.put_med(med);
     }
     //= https://www.rfc-editor.org/rfc/rfc4271#section-5.1.5
     //# A BGP speaker MUST NOT include this attribute in UPDATE messages it
@@ -88,15 +88,15 @@ pub(crate) fn encode_attributes(
         //= https://www.rfc-editor.org/rfc/rfc4271#section-5.1.5
         //# LOCAL_PREF is a well-known attribute that SHALL be included in all UPDATE
         //# messages that a given BGP speaker sends to other internal peers.
-        writer.local_pref(local_pref.unwrap_or(DEFAULT_LOCAL_PREF));
+        writer.put_local_pref(local_pref.unwrap_or(DEFAULT_LOCAL_PREF));
     }
 
-    writer.communities(communities.iter().copied());
+    writer.put_communities(communities.iter().copied());
     let mut extended = ext_communities.clone();
     if let Some(bytes_per_second) = *bandwidth {
         extended.insert(link_bandwidth(bytes_per_second, export));
     }
-    writer.extended_communities(extended.into_iter());
+    writer.put_extended_communities(extended.into_iter());
 
     //= https://www.rfc-editor.org/rfc/rfc6793#section-4.2.2
     //# The NEW BGP speaker MUST also send the AS path information in the
@@ -107,9 +107,9 @@ pub(crate) fn encode_attributes(
     //# The new attributes, AS4_PATH and AS4_AGGREGATOR, MUST NOT be carried in an
     //# UPDATE message between NEW BGP speakers.
     if !session.four_octet_as && path.iter().any(|asn| u16::try_from(asn.get()).is_err()) {
-        writer.as4_path(&path);
+        writer.put_as4_path(&path);
     }
-    writer.large_communities(large_communities.iter().copied());
+    writer.put_large_communities(large_communities.iter().copied());
 
     Ok(EncodedAttributes { next_hop, attributes: writer.finish() })
 }

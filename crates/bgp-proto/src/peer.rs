@@ -161,7 +161,7 @@ impl Peer {
     /// Routes that are not fetched can still change. So a peer that does not read costs no memory.
     pub fn poll_update(&mut self, now: Timestamp) -> Option<(ConnectionId, Vec<u8>)> {
         self.now = self.now.max(now);
-        let slot = self.established()?;
+        let slot = self.established_slot()?;
         let connection = self.fsm(slot)?.link.as_ref()?.id;
         let (bytes, sent) = self.rib_out.next_message()?;
 
@@ -501,7 +501,7 @@ impl Peer {
         Slot::BOTH.into_iter().find(|slot| self.fsm(*slot).is_some_and(|fsm| fsm.is_on(id)))
     }
 
-    fn established(&self) -> Option<Slot> {
+    fn established_slot(&self) -> Option<Slot> {
         Slot::BOTH.into_iter().find(|slot| self.fsm(*slot).is_some_and(|fsm| fsm.state == State::Established))
     }
 

@@ -97,7 +97,7 @@ impl Schedule {
     /// The vip to announce now. `None` if no vip is due or the rate limit is reached. Call it until it returns `None`.
     pub(crate) fn take_due(&mut self, now: Timestamp) -> Option<IpAddr> {
         let &(_, due, vip) = self.queue.first()?;
-        if due > now || !self.bucket.has(self.pace, 0, now) {
+        if due > now || !self.bucket.has_token(self.pace, 0, now) {
             return None;
         }
 

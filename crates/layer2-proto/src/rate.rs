@@ -55,7 +55,7 @@ impl Bucket {
     }
 
     /// True if a token is available and `reserve` tokens remain after it.
-    pub(crate) fn has(self, rate: Rate, reserve: u32, now: Timestamp) -> bool {
+    pub(crate) fn has_token(self, rate: Rate, reserve: u32, now: Timestamp) -> bool {
         self.ready_at(rate, reserve) <= now
     }
 
@@ -82,7 +82,7 @@ impl Sources {
         Self { buckets: vec![Bucket::default(); SOURCES] }
     }
 
-    pub(crate) fn of(&mut self, sender: MacAddr) -> Option<&mut Bucket> {
+    pub(crate) fn bucket_mut(&mut self, sender: MacAddr) -> Option<&mut Bucket> {
         // FNV-1a with 32 bits distributes six bytes evenly.
         let hash =
             sender.0.into_iter().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
@@ -103,7 +103,7 @@ mod tests {
         let start = 5_000;
         for ms in start..start + 1_000 {
             let now = Timestamp::from_millis(ms);
-            while bucket.has(rate, 0, now) {
+            while bucket.has_token(rate, 0, now) {
                 bucket.take(rate, now);
                 taken.push(ms - start);
             }
@@ -117,12 +117,12 @@ mod tests {
         let now = Timestamp::from_millis(5_000);
         let mut bucket = Bucket::default();
         let mut taken = 0;
-        while bucket.has(rate, rate.quarter(), now) {
+        while bucket.has_token(rate, rate.quarter(), now) {
             bucket.take(rate, now);
             taken += 1;
         }
         assert_eq!(taken, 3);
-        assert!(bucket.has(rate, 0, now));
+        assert!(bucket.has_token(rate, 0, now));
     }
 
     #[test]
@@ -131,11 +131,11 @@ mod tests {
         let rate = Rate::new(1, 1);
         let now = Timestamp::from_millis(10_000);
         for last in 0..=255 {
-            if let Some(bucket) = sources.of(MacAddr([2, 0x42, 0xac, 0x11, 0, last])) {
+            if let Some(bucket) = sources.bucket_mut(MacAddr([2, 0x42, 0xac, 0x11, 0, last])) {
                 bucket.take(rate, now);
             }
         }
-        let used = sources.buckets.iter().filter(|bucket| !bucket.has(rate, 0, now)).count();
+        let used = sources.buckets.iter().filter(|bucket| !bucket.has_token(rate, 0, now)).count();
         // 256 random senders use 226 of 1,024 buckets on average.
         assert!(used > 200, "{used} buckets for 256 senders");
     }

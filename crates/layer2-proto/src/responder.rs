@@ -416,14 +416,14 @@ impl Responder {
 
     fn charge_rate_limits(&mut self, sender: MacAddr, is_probe: bool) -> Result<(), DropReason> {
         let Config { per_source, total, .. } = self.config;
-        let source = self.sources.of(sender).ok_or(DropReason::RateLimitedSource)?;
-        if !source.has(per_source, 0, self.now) {
+        let source = self.sources.bucket_mut(sender).ok_or(DropReason::RateLimitedSource)?;
+        if !source.has_token(per_source, 0, self.now) {
             return Err(DropReason::RateLimitedSource);
         }
 
         // Probes must leave the last quarter of the limit to the requests of clients.
         let reserve = if is_probe { total.quarter() } else { 0 };
-        if !self.total.has(total, reserve, self.now) {
+        if !self.total.has_token(total, reserve, self.now) {
             return Err(DropReason::RateLimitedTotal);
         }
 

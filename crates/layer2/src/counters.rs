@@ -25,17 +25,17 @@ pub(crate) struct Counters {
 
 /// The counters of each vip of an interface, in the order of the vips. Clones share the counters.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct VipCounters(Arc<[OfVip]>);
+pub(crate) struct VipCounters(Arc<[CountersOfVip]>);
 
 #[derive(Debug)]
-pub(crate) struct OfVip {
+pub(crate) struct CountersOfVip {
     vip: IpAddr,
     pub(crate) requests: Counter,
     pub(crate) answered: Counter,
     pub(crate) announced: Counter,
 }
 
-impl OfVip {
+impl CountersOfVip {
     fn read(&self) -> VipMetrics {
         VipMetrics {
             vip: self.vip,
@@ -47,22 +47,25 @@ impl OfVip {
 }
 
 impl VipCounters {
-    pub(crate) fn of(&self, vip: IpAddr) -> Option<&OfVip> {
+    pub(crate) fn of(&self, vip: IpAddr) -> Option<&CountersOfVip> {
         let index = self.0.binary_search_by_key(&vip, |counters| counters.vip).ok()?;
         self.0.get(index)
     }
 
-    fn copy_or_zero(&self, vip: IpAddr) -> OfVip {
+    fn copy_or_zero(&self, vip: IpAddr) -> CountersOfVip {
         match self.of(vip) {
-            Some(old) => OfVip {
+            Some(old) => CountersOfVip {
                 vip,
                 requests: old.requests.copy(),
                 answered: old.answered.copy(),
                 announced: old.announced.copy(),
             },
-            None => {
-                OfVip { vip, requests: Counter::default(), answered: Counter::default(), announced: Counter::default() }
-            }
+            None => CountersOfVip {
+                vip,
+                requests: Counter::default(),
+                answered: Counter::default(),
+                announced: Counter::default(),
+            },
         }
     }
 }
@@ -95,10 +98,10 @@ impl Counters {
 
     pub(crate) fn read_vips(&self) -> Vec<VipMetrics> {
         let vips = lock(&self.vips).clone();
-        vips.0.iter().map(OfVip::read).collect()
+        vips.0.iter().map(CountersOfVip::read).collect()
     }
 
-    pub(crate) fn ignored(&self, reason: DropReason) {
+    pub(crate) fn count_ignored(&self, reason: DropReason) {
         if let Some(counter) = self.ignored.get(reason.index()) {
             counter.add_one();
         }
@@ -173,9 +176,9 @@ mod tests {
     #[test]
     fn every_reason_is_counted_under_its_own_name() {
         let counters = Counters::default();
-        counters.ignored(DropReason::Fenced);
-        counters.ignored(DropReason::Fenced);
-        counters.ignored(DropReason::RateLimitedTotal);
+        counters.count_ignored(DropReason::Fenced);
+        counters.count_ignored(DropReason::Fenced);
+        counters.count_ignored(DropReason::RateLimitedTotal);
         let metrics = counters.read(3);
         assert_eq!(metrics.vips, 3);
         assert_eq!(metrics.ignored.len(), DropReason::ALL.len());

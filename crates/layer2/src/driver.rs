@@ -19,7 +19,7 @@ use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Timestamp};
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, trace, warn};
 
-use crate::counters::{Counters, OfVip, VipCounters};
+use crate::counters::{Counters, CountersOfVip, VipCounters};
 use crate::mailbox::{Fence, Mailbox, Wanted};
 use crate::raw::{Binding, FRAME_BUFFER, PacketSocket, Protocol};
 
@@ -120,7 +120,7 @@ impl Driver {
 
         loop {
             // Changes come before frames, so that a removed vip gets no further answer.
-            let wanted = self.mailbox.newer_than(applied_generation);
+            let wanted = self.mailbox.take_newer_than(applied_generation);
             self.update_machine(wanted.as_ref(), &mut link);
             if let Some(wanted) = wanted {
                 applied_generation = wanted.generation;
@@ -401,12 +401,17 @@ impl Driver {
             match output {
                 Output::Send { frame, purpose } => self.send_frame(link, frame.as_bytes(), purpose),
                 Output::Ignored(reason) => {
-                    self.counters.ignored(reason);
+                    self.counters.count_ignored(reason);
                     trace!(iface = %self.interface, reason = reason.category(), "ignored");
                 }
                 Output::ForeignClaim { vip, mac } => {
                     self.counters.foreign_claims.add_one();
-                    self.observe(Observation::ForeignClaim { interface: self.interface.clone(), vip, mac, at: now() });
+                    self.report_observation(Observation::ForeignClaim {
+                        interface: self.interface.clone(),
+                        vip,
+                        mac,
+                        at: now(),
+                    });
                 }
             }
         }
@@ -438,7 +443,7 @@ impl Driver {
     }
 
     /// Counts a frame for its vip, and reports the first announcement.
-    fn count_for_vip(&self, of_vip: &OfVip, purpose: Purpose, is_sent: bool) {
+    fn count_for_vip(&self, of_vip: &CountersOfVip, purpose: Purpose, is_sent: bool) {
         match purpose {
             Purpose::Answer { .. } => {
                 of_vip.requests.add_one();
@@ -448,7 +453,7 @@ impl Driver {
             }
             Purpose::Announcement { vip } if is_sent => {
                 if of_vip.announced.read() == 0 {
-                    self.observe(Observation::Announced { vip, at: now() });
+                    self.report_observation(Observation::Announced { vip, at: now() });
                 }
                 of_vip.announced.add_one();
             }
@@ -456,7 +461,7 @@ impl Driver {
         }
     }
 
-    fn observe(&self, observation: Observation) {
+    fn report_observation(&self, observation: Observation) {
         if self.observations.try_send(observation).is_err() {
             self.counters.observations_dropped.add_one();
         }

@@ -23,7 +23,7 @@ use crate::raw::{FRAME_BUFFER, PacketSocket, Protocol};
 
 /// After the last probe, answers of other hosts are read for this long. Chosen: longer than a speaker needs to find out
 /// whether a node is dead.
-const ANSWERS: Duration = Duration::from_secs(3);
+const ANSWER_WINDOW: Duration = Duration::from_secs(3);
 
 /// The number of frames that are read within [`BATCH_TIME`] without a pause. Chosen: the replies of 100 speakers to one
 /// request.
@@ -136,7 +136,7 @@ impl Lans {
         let probe = probe_packet(facts, address, to, is_node).ok_or(io::ErrorKind::AddrNotAvailable)?;
 
         let sockets = self.open(interface, facts.index)?;
-        sockets.hosts_until = now() + ANSWERS;
+        sockets.hosts_until = now() + ANSWER_WINDOW;
         let protocol = Protocol::of(address);
         let socket = match sockets.hosts.entry(protocol) {
             Entry::Occupied(open) => open.into_mut(),

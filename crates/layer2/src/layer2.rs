@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::counters::{Counters, InterfaceMetrics, VipCounters, VipMetrics};
 use crate::driver::{Driver, Observation};
 use crate::groups;
-use crate::mailbox::{Fence, Mailbox, applied, lock};
+use crate::mailbox::{Fence, Mailbox, lock, wait_until_applied};
 use crate::raw::PacketSocket;
 
 /// Observations that wait for a reader. Chosen: a speaker announces at most 500 vips a second, and its loop reads
@@ -289,7 +289,7 @@ impl Layer2 {
     async fn wait_for(&self, waits: Vec<(InterfaceName, watch::Receiver<u64>, u64)>) -> Result<(), SetError> {
         let mut outcome = Ok(());
         for (interface, mut progress, generation) in waits {
-            if !applied(&mut progress, generation).await {
+            if !wait_until_applied(&mut progress, generation).await {
                 lock(&self.workers).remove(&interface);
                 outcome = outcome.and(Err(SetError::Ended { interface }));
             }
@@ -308,7 +308,7 @@ impl Layer2 {
         for (mut worker, generation) in stopping {
             // Does not wait for the end of the thread: the thread needs 12 ms to close a socket (measured), and during
             // an upgrade the next speaker of this node would answer later.
-            applied(&mut worker.progress, generation).await;
+            wait_until_applied(&mut worker.progress, generation).await;
         }
     }
 

@@ -71,7 +71,7 @@ impl Mailbox {
         generation
     }
 
-    pub(crate) fn newer_than(&self, applied: u64) -> Option<Wanted> {
+    pub(crate) fn take_newer_than(&self, applied: u64) -> Option<Wanted> {
         let mut wanted = lock(&self.wanted);
         if wanted.generation <= applied {
             return None;
@@ -89,7 +89,7 @@ impl Mailbox {
 }
 
 /// Waits until the thread has applied this generation. False if the thread ended before.
-pub(crate) async fn applied(progress: &mut watch::Receiver<u64>, generation: u64) -> bool {
+pub(crate) async fn wait_until_applied(progress: &mut watch::Receiver<u64>, generation: u64) -> bool {
     progress.wait_for(|applied| *applied >= generation).await.is_ok()
 }
 
@@ -115,12 +115,12 @@ mod tests {
     #[test]
     fn late_reader_finds_only_the_newest_state() {
         let mailbox = Mailbox::new(Waker::new().unwrap());
-        assert!(mailbox.newer_than(0).is_none());
+        assert!(mailbox.take_newer_than(0).is_none());
         mailbox.change(|wanted| wanted.vips = ["10.0.0.1".parse().unwrap()].into());
         let second = mailbox.change(|wanted| wanted.vips = ["10.0.0.2".parse().unwrap()].into());
-        let wanted = mailbox.newer_than(0).unwrap();
+        let wanted = mailbox.take_newer_than(0).unwrap();
         assert_eq!(wanted.generation, second);
         assert_eq!(wanted.vips, ["10.0.0.2".parse().unwrap()].into());
-        assert!(mailbox.newer_than(second).is_none());
+        assert!(mailbox.take_newer_than(second).is_none());
     }
 }

@@ -83,8 +83,8 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         auto_assign: auto_assign.unwrap_or(true),
         avoid_buggy_ips: avoid_buggy_ips.unwrap_or(false),
         node_addresses: node_addresses(*allow_node_addresses, &included, &mut problems),
-        service_selector: problems.selector("spec.serviceSelector", service_selector.as_ref()),
-        node_selector: problems.selector("spec.nodeSelector", node_selector.as_ref()),
+        service_selector: problems.read_selector("spec.serviceSelector", service_selector.as_ref()),
+        node_selector: problems.read_selector("spec.nodeSelector", node_selector.as_ref()),
         enforce_selectors: enforce_selectors.unwrap_or(false),
         sharing: read_sharing(sharing.as_deref(), &mut problems),
         routes: bgp::routes(bgp.as_ref(), &mut problems),
@@ -101,7 +101,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
 fn read_address(list: &str, problems: &mut Problems) -> Vec<AddressRange> {
     let (ranges, errors) = address::parse_list(list);
     for error in errors {
-        problems.invalid("spec.address", error.to_string());
+        problems.report_invalid("spec.address", error.to_string());
     }
     report_host_bits("spec.address", list, problems);
     ranges
@@ -130,22 +130,22 @@ fn read_gateways(texts: &[String], span: &Pool, is_announced: bool, problems: &m
     let mut gateways: Vec<IpAddr> = Vec::new();
     for (index, text) in texts.iter().enumerate() {
         let field = format!("spec.gateways[{index}]");
-        let Some(gateway) = problems.address(&field, Some(text), "replies use the node's routing table") else {
+        let Some(gateway) = problems.read_address(&field, Some(text), "replies use the node's routing table") else {
             continue;
         };
 
         let family = IpFamily::of(gateway);
         if gateway.is_unspecified() || gateway.is_loopback() || gateway.is_multicast() {
-            problems.invalid(&field, format!("{gateway} is not a valid gateway address"));
+            problems.report_invalid(&field, format!("{gateway} is not a valid gateway address"));
         } else if gateways.iter().any(|earlier| IpFamily::of(*earlier) == family) {
-            problems.invalid(&field, format!("ironlb uses only the first {family} gateway: remove this one"));
+            problems.report_invalid(&field, format!("ironlb uses only the first {family} gateway: remove this one"));
         } else {
-            problems.without_effect(
+            problems.report_no_effect(
                 &field,
                 span.size_of(family) == 0,
                 &format!("spec.address has no {family} address"),
             );
-            problems.without_effect(
+            problems.report_no_effect(
                 &field,
                 !is_announced,
                 "this Eip only allocates addresses, so the nodes have no routing rules for it",
@@ -159,13 +159,17 @@ fn read_gateways(texts: &[String], span: &Pool, is_announced: bool, problems: &m
 fn preferred_nodes(given: &[LabelSelector], is_layer2: bool, problems: &mut Problems) -> Vec<Selector> {
     const FIELD: &str = "spec.layer2.preferredNodeSelectors";
     if !is_layer2 {
-        problems.without_effect(FIELD, !given.is_empty(), "with BGP, all nodes get traffic; set spec.protocol: layer2");
+        problems.report_no_effect(
+            FIELD,
+            !given.is_empty(),
+            "with BGP, all nodes get traffic; set spec.protocol: layer2",
+        );
         return Vec::new();
     }
     given
         .iter()
         .enumerate()
-        .filter_map(|(index, one)| problems.selector(&format!("{FIELD}[{index}]"), Some(one)))
+        .filter_map(|(index, one)| problems.read_selector(&format!("{FIELD}[{index}]"), Some(one)))
         .collect()
 }
 
@@ -173,7 +177,11 @@ fn preferred_nodes(given: &[LabelSelector], is_layer2: bool, problems: &mut Prob
 fn bgp_enabled(bgp: Option<&api::EipBgp>, is_layer2: bool, problems: &mut Problems) -> Option<bool> {
     let bgp = bgp?;
     let is_forgotten = is_layer2 && bgp.enabled.is_none() && *bgp != api::EipBgp::default();
-    problems.without_effect("spec.bgp", is_forgotten, "to use BGP in addition to Layer 2, set spec.bgp.enabled: true");
+    problems.report_no_effect(
+        "spec.bgp",
+        is_forgotten,
+        "to use BGP in addition to Layer 2, set spec.bgp.enabled: true",
+    );
     bgp.enabled
 }
 
@@ -204,7 +212,8 @@ fn read_exclude(exclude: &[String], problems: &mut Problems) -> (Vec<AddressRang
         let field = format!("spec.exclude[{index}]");
         report_host_bits(&field, text, problems);
         for problem in bad {
-            problems.invalid(&field, format!("{problem}; until this is corrected, the Eip allocates no addresses"));
+            problems
+                .report_invalid(&field, format!("{problem}; until this is corrected, the Eip allocates no addresses"));
         }
     }
     (excluded, unreadable)
@@ -216,7 +225,7 @@ fn read_quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64
     let api::Quota { addresses_per_namespace } = *given?;
     let limit = addresses_per_namespace?;
     Some(u64::try_from(limit).unwrap_or_else(|_| {
-        problems.invalid(
+        problems.report_invalid(
             "spec.quota.addressesPerNamespace",
             format!("negative quota {limit} is treated as 0: use 0 or more, or remove the field for no limit"),
         );
@@ -228,7 +237,7 @@ fn read_quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64
 /// not mean.
 fn interface_choice(text: &str, problems: &mut Problems) -> InterfaceChoice {
     interface::parse_choice(text).unwrap_or_else(|problem| {
-        problems.invalid("spec.interface", problem.to_string());
+        problems.report_invalid("spec.interface", problem.to_string());
         InterfaceChoice::Named(text.into())
     })
 }
@@ -237,7 +246,7 @@ fn interface_names(texts: &[String], problems: &mut Problems) -> Vec<ironlb_mode
     let mut names = Vec::with_capacity(texts.len());
     for (index, text) in texts.iter().enumerate() {
         names.push(interface::parse_name(text.trim()).unwrap_or_else(|problem| {
-            problems.invalid(&format!("spec.layer2.interfaces[{index}]"), problem.to_string());
+            problems.report_invalid(&format!("spec.layer2.interfaces[{index}]"), problem.to_string());
             text.as_str().into()
         }));
     }
@@ -252,7 +261,7 @@ fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
         None | Some("" | "false") => false,
         Some(other) => {
             let field = metadata::annotation_path(annotation::DEFAULT_EIP);
-            problems.invalid(
+            problems.report_invalid(
                 &field,
                 format!("invalid value {} is treated as false: expected true or false", quoted(other)),
             );
@@ -269,7 +278,7 @@ fn read_sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
         Some("Cluster") => Sharing::Cluster,
         Some("Never") => Sharing::Never,
         Some(other) => {
-            problems.invalid(
+            problems.report_invalid(
                 "spec.sharing",
                 format!("invalid value {} is treated as Never: expected Cluster, Namespace or Never", quoted(other)),
             );
@@ -287,7 +296,7 @@ fn read_conflict_detection(text: Option<&str>, problems: &mut Problems) -> Confl
         Some(other) => {
             let message =
                 format!("invalid value {} is treated as Enforce: expected Enforce, Warn or Disabled", quoted(other));
-            problems.invalid("spec.layer2.conflictDetection", message);
+            problems.report_invalid("spec.layer2.conflictDetection", message);
             ConflictDetection::Enforce
         }
     }

@@ -61,8 +61,10 @@ fn is_drain_requested(object: &core::Node, problems: &mut Problems) -> bool {
         Some(other) => {
             // The user probably wants to drain the node, so an unknown value is treated as true.
             let field = metadata::annotation_path(annotation::DRAIN);
-            problems
-                .invalid(&field, format!("invalid value {} is treated as true: expected true or false", quoted(other)));
+            problems.report_invalid(
+                &field,
+                format!("invalid value {} is treated as true: expected true or false", quoted(other)),
+            );
             true
         }
     }
@@ -82,7 +84,7 @@ fn layer2_interface(object: &core::Node, problems: &mut Problems) -> Option<Pref
     }
 
     let field = metadata::annotation_path(annotation::LAYER2_INTERFACE);
-    problems.invalid(
+    problems.report_invalid(
         &field,
         format!("ignoring invalid value {}: expected an address of the node or its subnet", quoted(text)),
     );

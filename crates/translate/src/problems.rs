@@ -25,12 +25,12 @@ impl Problems {
         self.issues.push(Issue { object: self.object.clone(), field: field.to_owned(), reason, message });
     }
 
-    pub(crate) fn invalid(&mut self, field: &str, message: String) {
+    pub(crate) fn report_invalid(&mut self, field: &str, message: String) {
         self.add(field, IssueReason::InvalidField, message);
     }
 
     /// Adds an issue if both spellings of a field are set with different values.
-    pub(crate) fn compare<T: PartialEq + fmt::Display>(
+    pub(crate) fn compare_spellings<T: PartialEq + fmt::Display>(
         &mut self,
         field: &str,
         new: Option<&T>,
@@ -50,7 +50,7 @@ impl Problems {
     }
 
     /// Reads a number within bounds. `instead` says what ironlb uses if the number is not valid.
-    pub(crate) fn number<T>(
+    pub(crate) fn read_number<T>(
         &mut self,
         field: &str,
         given: Option<i64>,
@@ -64,7 +64,7 @@ impl Problems {
         let read = T::try_from(given).ok().filter(|number| bounds.contains(number));
         if read.is_none() {
             let (least, most) = bounds.into_inner();
-            self.invalid(
+            self.report_invalid(
                 field,
                 format!("{given} is outside the range {least} to {most}; until this is corrected, {instead}"),
             );
@@ -73,25 +73,25 @@ impl Problems {
     }
 
     /// Reads an address. An empty text is treated as absent.
-    pub(crate) fn address(&mut self, field: &str, given: Option<&str>, instead: &str) -> Option<IpAddr> {
+    pub(crate) fn read_address(&mut self, field: &str, given: Option<&str>, instead: &str) -> Option<IpAddr> {
         let text = non_blank(given)?;
         address::parse_address(text)
-            .inspect_err(|problem| self.invalid(field, format!("{problem}; until this is corrected, {instead}")))
+            .inspect_err(|problem| self.report_invalid(field, format!("{problem}; until this is corrected, {instead}")))
             .ok()
     }
 
     /// Reads a selector. A selector that cannot be read selects nothing.
-    pub(crate) fn selector(&mut self, field: &str, given: Option<&LabelSelector>) -> Option<Selector> {
+    pub(crate) fn read_selector(&mut self, field: &str, given: Option<&LabelSelector>) -> Option<Selector> {
         given.map(|given| {
             selector::read(given).unwrap_or_else(|message| {
-                self.invalid(field, format!("{message}; until this is corrected, the selector matches nothing"));
+                self.report_invalid(field, format!("{message}; until this is corrected, the selector matches nothing"));
                 Selector::never()
             })
         })
     }
 
     /// Reads seconds as in OpenELB: a whole number as text.
-    pub(crate) fn seconds(
+    pub(crate) fn read_seconds(
         &mut self,
         field: &str,
         given: Option<&str>,
@@ -111,12 +111,12 @@ impl Problems {
             quoted(text),
             default.as_secs()
         );
-        self.invalid(field, message);
+        self.report_invalid(field, message);
         default
     }
 
     /// Adds an issue if the user set a field that has no effect.
-    pub(crate) fn without_effect(&mut self, field: &str, is_set: bool, why: &str) {
+    pub(crate) fn report_no_effect(&mut self, field: &str, is_set: bool, why: &str) {
         if is_set {
             self.add(field, IssueReason::Ignored, format!("this setting has no effect: {why}"));
         }

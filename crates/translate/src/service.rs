@@ -111,7 +111,7 @@ fn wanted_protocol(meta: &ObjectMeta, problems: &mut Problems) -> Option<Announc
         "vip" => Some(Announcement::Vip),
         other => {
             let message = format!("ignoring invalid protocol {}: expected bgp, layer2 or vip", quoted(other));
-            problems.invalid(&metadata::annotation_path(annotation::PROTOCOL), message);
+            problems.report_invalid(&metadata::annotation_path(annotation::PROTOCOL), message);
             None
         }
     }
@@ -124,7 +124,7 @@ fn report_unknown_annotation(meta: &ObjectMeta, problems: &mut Problems) {
     let names = meta.annotations.iter().flatten().map(|(name, _)| name.as_str());
     let mut own = names.filter(|name| name.starts_with("ironlb.io/") && *name != annotation::ALLOCATION);
     if let Some(name) = own.find(|name| !FOR_USERS.contains(name)) {
-        problems.without_effect(
+        problems.report_no_effect(
             &metadata::annotation_path(name),
             true,
             &format!("the supported annotations are {}", FOR_USERS.join(", ")),
@@ -138,7 +138,7 @@ fn is_always_announced(meta: &ObjectMeta, problems: &mut Problems) -> bool {
     let is_always = value.eq_ignore_ascii_case("Always");
     if !is_always && !value.is_empty() {
         let message = format!("ignoring invalid value {}: set it to Always, or remove the annotation", quoted(value));
-        problems.invalid(&metadata::annotation_path(annotation::ANNOUNCE), message);
+        problems.report_invalid(&metadata::annotation_path(annotation::ANNOUNCE), message);
     }
     is_always
 }

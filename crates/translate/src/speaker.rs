@@ -78,7 +78,7 @@ pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerReport {
 }
 
 fn report_unreadable(field: &str, text: &str, problems: &mut Problems) {
-    problems.invalid(field, format!("ignoring invalid value {}", quoted(text)));
+    problems.report_invalid(field, format!("ignoring invalid value {}", quoted(text)));
 }
 
 fn read_address(field: &str, text: &str, problems: &mut Problems) -> Option<IpAddr> {

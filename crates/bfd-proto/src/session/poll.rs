@@ -58,14 +58,14 @@ impl Poll {
         matches!(self, Self::Requested | Self::Sent { .. })
     }
 
-    pub(super) fn sent(&mut self) {
+    pub(super) fn on_packet_sent(&mut self) {
         if *self == Self::Requested {
             *self = Self::Sent { again: false };
         }
     }
 
     /// True if the sequence has ended, and the peer knows all changes.
-    pub(super) fn received(&mut self, is_final: bool) -> bool {
+    pub(super) fn on_packet_received(&mut self, is_final: bool) -> bool {
         match (*self, is_final) {
             //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
             //# If a Poll Sequence is being transmitted by the local system and

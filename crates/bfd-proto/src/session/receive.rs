@@ -45,7 +45,7 @@ impl Session {
             detect_mult: Some(packet.detect_mult),
         };
 
-        let has_poll_ended = self.poll.received(packet.is_final);
+        let has_poll_ended = self.poll.on_packet_received(packet.is_final);
         if has_poll_ended {
             self.in_use = self.announced;
             self.outputs.push_back(Output::PollEnded);
@@ -64,7 +64,7 @@ impl Session {
             return Err(DropReason::AdminDown);
         }
 
-        self.advance(packet.state);
+        self.advance_state(packet.state);
         if packet.poll {
             //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
             //# If a BFD Control packet is received with the Poll (P) bit set to 1,
@@ -78,7 +78,7 @@ impl Session {
         Ok(())
     }
 
-    fn advance(&mut self, received: State) {
+    fn advance_state(&mut self, received: State) {
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If received state is AdminDown
         //#     If bfd.SessionState is not Down
@@ -121,6 +121,6 @@ impl Session {
             State::Down => Diagnostic::NEIGHBOR_SIGNALED_DOWN,
             State::Up => Diagnostic::NONE,
         };
-        self.change(to, diagnostic, cause);
+        self.change_state(to, diagnostic, cause);
     }
 }

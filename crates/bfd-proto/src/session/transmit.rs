@@ -70,7 +70,7 @@ impl Session {
             //
             // The time counts from the last packet. So a shorter interval is used at once (§6.8.3), and no packet is
             // sent too early.
-            let at = self.periodic.last.map_or(self.now, |last| self.jittered(last, interval));
+            let at = self.periodic.last.map_or(self.now, |last| self.choose_send_time(last, interval));
             self.periodic.next = Some((at.max(self.now), interval));
         }
     }
@@ -90,7 +90,7 @@ impl Session {
         //# additional packets MUST NOT be sent.
         let poll = self.poll.is_active();
         self.send(poll, false);
-        self.poll.sent();
+        self.poll.on_packet_sent();
 
         self.periodic.last = Some(self.now);
         self.periodic.next = None;
@@ -127,7 +127,7 @@ impl Session {
     }
 
     /// The time of the next packet: `interval` in microseconds after `last`, with jitter.
-    fn jittered(&mut self, last: Timestamp, interval: u64) -> Timestamp {
+    fn choose_send_time(&mut self, last: Timestamp, interval: u64) -> Timestamp {
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
         //# The periodic transmission of BFD Control packets MUST be jittered on
         //# a per-packet basis by up to 25%, that is, the interval MUST be

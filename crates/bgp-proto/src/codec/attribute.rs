@@ -65,13 +65,13 @@ impl AttributeWriter {
     }
 
     /// The origin is IGP, because all routes come from our autonomous system (RFC 4271 §5.1.1).
-    pub(crate) fn origin(&mut self) {
+    pub(crate) fn put_origin(&mut self) {
         //= https://www.rfc-editor.org/rfc/rfc4271#section-4.3
         //# For well-known attributes, the Transitive bit MUST be set to 1.
         self.put(flag::TRANSITIVE, kind::ORIGIN, &[0]);
     }
 
-    pub(crate) fn as_path(&mut self, path: &[Asn], four_octets: bool) {
+    pub(crate) fn put_as_path(&mut self, path: &[Asn], four_octets: bool) {
         let value = if four_octets {
             encode_segments(path, |asn| asn.get().to_be_bytes())
         } else {
@@ -84,35 +84,35 @@ impl AttributeWriter {
         self.put(flag::TRANSITIVE, kind::AS_PATH, &value);
     }
 
-    pub(crate) fn next_hop(&mut self, address: Ipv4Addr) {
+    pub(crate) fn put_next_hop(&mut self, address: Ipv4Addr) {
         self.put(flag::TRANSITIVE, kind::NEXT_HOP, &address.octets());
     }
 
-    pub(crate) fn med(&mut self, med: u32) {
+    pub(crate) fn put_med(&mut self, med: u32) {
         self.put(flag::OPTIONAL, kind::MULTI_EXIT_DISC, &med.to_be_bytes());
     }
 
-    pub(crate) fn local_pref(&mut self, preference: u32) {
+    pub(crate) fn put_local_pref(&mut self, preference: u32) {
         self.put(flag::TRANSITIVE, kind::LOCAL_PREF, &preference.to_be_bytes());
     }
 
-    pub(crate) fn communities(&mut self, communities: impl Iterator<Item = u32>) {
+    pub(crate) fn put_communities(&mut self, communities: impl Iterator<Item = u32>) {
         let value: Vec<u8> = communities.flat_map(u32::to_be_bytes).collect();
         self.put_unless_empty(kind::COMMUNITIES, &value);
     }
 
-    pub(crate) fn extended_communities(&mut self, communities: impl Iterator<Item = [u8; 8]>) {
+    pub(crate) fn put_extended_communities(&mut self, communities: impl Iterator<Item = [u8; 8]>) {
         let value: Vec<u8> = communities.flatten().collect();
         self.put_unless_empty(kind::EXTENDED_COMMUNITIES, &value);
     }
 
-    pub(crate) fn large_communities(&mut self, communities: impl Iterator<Item = [u32; 3]>) {
+    pub(crate) fn put_large_communities(&mut self, communities: impl Iterator<Item = [u32; 3]>) {
         let value: Vec<u8> = communities.flatten().flat_map(u32::to_be_bytes).collect();
         self.put_unless_empty(kind::LARGE_COMMUNITY, &value);
     }
 
     /// The AS path with four octets for each number. It is for speakers behind a peer that only supports two octets.
-    pub(crate) fn as4_path(&mut self, path: &[Asn]) {
+    pub(crate) fn put_as4_path(&mut self, path: &[Asn]) {
         let value = encode_segments(path, |asn| asn.get().to_be_bytes());
         self.put_unless_empty(kind::AS4_PATH, &value);
     }

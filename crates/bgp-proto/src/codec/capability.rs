@@ -45,10 +45,10 @@ impl GracefulRestart {
     }
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        let head = reader.short()?;
+        let head = reader.read_u16()?;
         let mut families = Vec::new();
         while !reader.is_empty() {
-            let afi = reader.short()?;
+            let afi = reader.read_u16()?;
             let [safi, flags] = reader.take()?;
             families.push((afi, safi, flags & Self::FORWARDING != 0));
         }
@@ -134,26 +134,26 @@ impl Capability {
         let mut reader = Reader::new(value);
         let capability = match number {
             code::MULTIPROTOCOL => {
-                let afi = reader.short()?;
+                let afi = reader.read_u16()?;
                 let [_reserved, safi] = reader.take()?;
                 Self::Multiprotocol { afi, safi }
             }
             code::ROUTE_REFRESH => Self::RouteRefresh,
             code::ENHANCED_ROUTE_REFRESH => Self::EnhancedRouteRefresh,
-            code::FOUR_OCTET_AS => Self::FourOctetAs(reader.long()?),
+            code::FOUR_OCTET_AS => Self::FourOctetAs(reader.read_u32()?),
             code::EXTENDED_MESSAGE => Self::ExtendedMessage,
             code::GRACEFUL_RESTART => Self::GracefulRestart(GracefulRestart::read(&mut reader)?),
             code::EXTENDED_NEXT_HOP => {
                 let mut entries = Vec::new();
                 while !reader.is_empty() {
-                    entries.push((reader.short()?, reader.short()?, reader.short()?));
+                    entries.push((reader.read_u16()?, reader.read_u16()?, reader.read_u16()?));
                 }
                 Self::ExtendedNextHop(entries)
             }
             code::ADD_PATH => {
                 let mut entries = Vec::new();
                 while !reader.is_empty() {
-                    entries.push((reader.short()?, reader.byte()?, reader.byte()?));
+                    entries.push((reader.read_u16()?, reader.read_u8()?, reader.read_u8()?));
                 }
                 Self::AddPath(entries)
             }

@@ -78,7 +78,7 @@ impl Notification {
             return None;
         }
 
-        let text = Reader::new(&inner.data).counted().filter(|text| !text.is_empty())?;
+        let text = Reader::new(&inner.data).read_u8_prefixed().filter(|text| !text.is_empty())?;
         //= https://www.rfc-editor.org/rfc/rfc9003#section-2
         //# A receiving BGP speaker MUST NOT interpret invalid UTF-8 sequences.
         Some(String::from_utf8_lossy(text).chars().filter(|c| !c.is_control()).collect())

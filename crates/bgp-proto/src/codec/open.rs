@@ -70,14 +70,14 @@ impl Open {
     /// The lengths are wrong, a parameter is unknown, or the BGP version is not 4.
     pub fn decode(body: &[u8]) -> Result<Self, OpenError> {
         let mut reader = Reader::new(body);
-        let version = reader.byte().ok_or(OpenError::Malformed)?;
+        let version = reader.read_u8().ok_or(OpenError::Malformed)?;
         if version != VERSION {
             return Err(OpenError::Version(version));
         }
 
-        let my_as = reader.short().ok_or(OpenError::Malformed)?;
-        let hold_time = reader.short().ok_or(OpenError::Malformed)?;
-        let identifier = reader.long().ok_or(OpenError::Malformed)?;
+        let my_as = reader.read_u16().ok_or(OpenError::Malformed)?;
+        let hold_time = reader.read_u16().ok_or(OpenError::Malformed)?;
+        let identifier = reader.read_u32().ok_or(OpenError::Malformed)?;
         let (parameters, wide) = read_parameters(&mut reader).ok_or(OpenError::Malformed)?;
         let capabilities = read_capabilities(parameters, wide)?;
         Ok(Self { my_as, hold_time, identifier, capabilities })
@@ -130,7 +130,7 @@ fn parameters_header(capabilities_len: usize) -> Vec<u8> {
 /// Reads the bytes of the parameters, which end the message. The `bool` is true if the parameters have lengths of two
 /// octets.
 fn read_parameters<'a>(reader: &mut Reader<'a>) -> Option<(&'a [u8], bool)> {
-    let length = reader.byte()?;
+    let length = reader.read_u8()?;
     //= https://www.rfc-editor.org/rfc/rfc9072#section-2
     //# If the value of the "Non-Ext OP Type" field is 255, then the encoding
     //# described above is used for the Optional Parameters length
@@ -140,10 +140,10 @@ fn read_parameters<'a>(reader: &mut Reader<'a>) -> Option<(&'a [u8], bool)> {
     let wide = length != 0 && reader.rest().first() == Some(&EXTENDED_LENGTH);
 
     let parameters = if wide {
-        let _extended_length_type = reader.byte()?;
-        reader.wide_counted()?
+        let _extended_length_type = reader.read_u8()?;
+        reader.read_u16_prefixed()?
     } else {
-        reader.bytes(usize::from(length))?
+        reader.read_bytes(usize::from(length))?
     };
     reader.is_empty().then_some((parameters, wide))
 }
@@ -151,8 +151,8 @@ fn read_parameters<'a>(reader: &mut Reader<'a>) -> Option<(&'a [u8], bool)> {
 fn read_capabilities(parameters: &[u8], wide: bool) -> Result<Vec<Capability>, OpenError> {
     let mut reader = Reader::new(parameters);
     let mut capabilities = Vec::new();
-    while let Some(kind) = reader.byte() {
-        let value = if wide { reader.wide_counted() } else { reader.counted() };
+    while let Some(kind) = reader.read_u8() {
+        let value = if wide { reader.read_u16_prefixed() } else { reader.read_u8_prefixed() };
         let value = value.ok_or(OpenError::Malformed)?;
         if kind != CAPABILITIES {
             return Err(OpenError::Parameter(kind));
@@ -161,8 +161,8 @@ fn read_capabilities(parameters: &[u8], wide: bool) -> Result<Vec<Capability>, O
         //= https://www.rfc-editor.org/rfc/rfc5492#section-4
         //# a BGP speaker MUST be prepared to accept such multiple instances.
         let mut inside = Reader::new(value);
-        while let Some(number) = inside.byte() {
-            let value = inside.counted().ok_or(OpenError::Malformed)?;
+        while let Some(number) = inside.read_u8() {
+            let value = inside.read_u8_prefixed().ok_or(OpenError::Malformed)?;
             capabilities.push(Capability::from_wire(number, value));
         }
     }

@@ -22,33 +22,33 @@ impl<'a> Reader<'a> {
         Some(*field)
     }
 
-    pub(super) fn byte(&mut self) -> Option<u8> {
+    pub(super) fn read_u8(&mut self) -> Option<u8> {
         self.take::<1>().map(|[byte]| byte)
     }
 
-    pub(super) fn short(&mut self) -> Option<u16> {
+    pub(super) fn read_u16(&mut self) -> Option<u16> {
         self.take().map(u16::from_be_bytes)
     }
 
-    pub(super) fn long(&mut self) -> Option<u32> {
+    pub(super) fn read_u32(&mut self) -> Option<u32> {
         self.take().map(u32::from_be_bytes)
     }
 
-    pub(super) fn bytes(&mut self, length: usize) -> Option<&'a [u8]> {
+    pub(super) fn read_bytes(&mut self, length: usize) -> Option<&'a [u8]> {
         let (field, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
         Some(field)
     }
 
     /// Reads a length of two bytes, then a field of this length.
-    pub(super) fn wide_counted(&mut self) -> Option<&'a [u8]> {
-        let length = self.short()?;
-        self.bytes(usize::from(length))
+    pub(super) fn read_u16_prefixed(&mut self) -> Option<&'a [u8]> {
+        let length = self.read_u16()?;
+        self.read_bytes(usize::from(length))
     }
 
     /// Reads a length of one byte, then a field of this length.
-    pub(super) fn counted(&mut self) -> Option<&'a [u8]> {
-        let length = self.byte()?;
-        self.bytes(usize::from(length))
+    pub(super) fn read_u8_prefixed(&mut self) -> Option<&'a [u8]> {
+        let length = self.read_u8()?;
+        self.read_bytes(usize::from(length))
     }
 }

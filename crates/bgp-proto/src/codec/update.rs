@@ -123,8 +123,8 @@ impl UpdateError {
 /// The UPDATE has an error that ends the session (RFC 7606).
 pub fn inspect(body: &[u8], context: UpdateContext) -> Result<Inspected, UpdateError> {
     let mut reader = Reader::new(body);
-    let withdrawn = reader.wide_counted().ok_or(UpdateError::Lengths)?;
-    let attributes = reader.wide_counted().ok_or(UpdateError::Lengths)?;
+    let withdrawn = reader.read_u16_prefixed().ok_or(UpdateError::Lengths)?;
+    let attributes = reader.read_u16_prefixed().ok_or(UpdateError::Lengths)?;
     let announced = read_prefixes(IpFamily::V4, reader.rest())?;
     let withdrawn = read_prefixes(IpFamily::V4, withdrawn)?;
 
@@ -164,8 +164,8 @@ pub fn inspect(body: &[u8], context: UpdateContext) -> Result<Inspected, UpdateE
 fn read_prefixes(family: IpFamily, bytes: &[u8]) -> Result<Vec<Prefix>, UpdateError> {
     let mut reader = Reader::new(bytes);
     let mut found = Vec::new();
-    while let Some(length) = reader.byte() {
-        let octets = reader.bytes(usize::from(length.div_ceil(8))).ok_or(UpdateError::Network)?;
+    while let Some(length) = reader.read_u8() {
+        let octets = reader.read_bytes(usize::from(length.div_ceil(8))).ok_or(UpdateError::Network)?;
         let prefix = match family {
             IpFamily::V4 => Prefix::new(Ipv4Addr::from(padded::<4>(octets)?).into(), length),
             IpFamily::V6 => Prefix::new(Ipv6Addr::from(padded::<16>(octets)?).into(), length),
@@ -255,7 +255,8 @@ impl Attributes {
                 return Ok(());
             };
 
-            let value = if flags & flag::EXTENDED == 0 { reader.counted() } else { reader.wide_counted() };
+            let value =
+                if flags & flag::EXTENDED == 0 { reader.read_u8_prefixed() } else { reader.read_u16_prefixed() };
             let Some(value) = value else {
                 if is_multiprotocol(number) {
                     return Err(UpdateError::Multiprotocol { attribute: number, bytes: start.to_vec() });
@@ -326,8 +327,8 @@ impl Attributes {
     /// Reads the prefixes of MP_REACH_NLRI or MP_UNREACH_NLRI. Ignores prefixes of unknown address families.
     fn read_multiprotocol(&mut self, attribute: &RawAttribute<'_>) -> Result<(), UpdateError> {
         let mut reader = Reader::new(attribute.value);
-        let afi = reader.short().ok_or_else(|| attribute.multiprotocol_error())?;
-        let safi = reader.byte().ok_or_else(|| attribute.multiprotocol_error())?;
+        let afi = reader.read_u16().ok_or_else(|| attribute.multiprotocol_error())?;
+        let safi = reader.read_u8().ok_or_else(|| attribute.multiprotocol_error())?;
         let family = family_of(afi, safi);
 
         if attribute.number == kind::MP_REACH_NLRI {
@@ -376,8 +377,8 @@ const fn is_multiprotocol(number: u8) -> bool {
 
 /// Skips the next hop of MP_REACH_NLRI and the reserved byte after it. `None` if they are malformed.
 fn skip_next_hop(reader: &mut Reader<'_>, family: Option<IpFamily>) -> Option<()> {
-    let next_hop = reader.counted()?;
-    let _reserved = reader.byte()?;
+    let next_hop = reader.read_u8_prefixed()?;
+    let _reserved = reader.read_u8()?;
 
     //= https://www.rfc-editor.org/rfc/rfc7606#section-7.11
     //# If the Length of Next Hop Network Address field of the MP_REACH
@@ -458,19 +459,19 @@ const fn is_multiple(length: usize, unit: usize) -> bool {
 /// not contain segments of a confederation (RFC 5065 §5.3).
 fn is_valid_path(value: &[u8], four_octets: bool, internal: bool) -> bool {
     let mut reader = Reader::new(value);
-    while let Some(kind) = reader.byte() {
+    while let Some(kind) = reader.read_u8() {
         let is_allowed = match kind {
             segment::AS_SET | segment::AS_SEQUENCE => true,
             segment::AS_CONFED_SEQUENCE | segment::AS_CONFED_SET => internal,
             _ => false,
         };
-        let Some(count) = reader.byte() else { return false };
+        let Some(count) = reader.read_u8() else { return false };
         if !is_allowed || count == 0 {
             return false;
         }
 
         for _ in 0..count {
-            let number = if four_octets { reader.long() } else { reader.short().map(u32::from) };
+            let number = if four_octets { reader.read_u32() } else { reader.read_u16().map(u32::from) };
             //= https://www.rfc-editor.org/rfc/rfc7607#section-2
             //# An UPDATE message that contains the AS number zero in the AS_PATH or
             //# AGGREGATOR attribute MUST be considered as malformed and be handled

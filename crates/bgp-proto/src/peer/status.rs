@@ -35,13 +35,13 @@ impl Peer {
     /// The negotiated values. `None` if no session is up.
     #[must_use]
     pub fn negotiated(&self) -> Option<&Arc<Negotiated>> {
-        self.fsm(self.established()?)?.negotiated.as_ref()
+        self.fsm(self.established_slot()?)?.negotiated.as_ref()
     }
 
     /// The time at which the session came up. `None` if no session is up.
     #[must_use]
     pub fn established_at(&self) -> Option<Timestamp> {
-        self.fsm(self.established()?)?.established_at
+        self.fsm(self.established_slot()?)?.established_at
     }
 
     /// The routes that are advertised to the peer, and those that are pending.

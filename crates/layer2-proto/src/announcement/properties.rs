@@ -136,7 +136,7 @@ impl Announcer for Broken {
             let repeat = self.inner.queue.last().copied();
             if let Some((Turn::Repeat, due, vip)) = repeat
                 && due <= now
-                && self.inner.bucket.has(PACE, 0, now)
+                && self.inner.bucket.has_token(PACE, 0, now)
             {
                 self.inner.bucket.take(PACE, now);
                 self.inner.lose(vip);

@@ -38,7 +38,8 @@ pub(super) fn read_graceful_restart(
 
     let path = format!("{field}.restartTime");
     let time = restart_time.filter(|time| *time != 0);
-    let time = problems.number(&path, time, 1..=MAX_RESTART_TIME, &format!("ironlb uses {DEFAULT_RESTART_TIME} s"));
+    let time =
+        problems.read_number(&path, time, 1..=MAX_RESTART_TIME, &format!("ironlb uses {DEFAULT_RESTART_TIME} s"));
     Some(GracefulRestart {
         restart_time: Duration::from_secs(time.unwrap_or(DEFAULT_RESTART_TIME).into()),
         helper_only: helper_only.unwrap_or(false),
@@ -61,7 +62,7 @@ pub(super) const NOTHING_IS_IMPORTED: &str = "ironlb counts the routes that it r
 /// Reports the fields of a BgpPeer that have no effect.
 pub(super) fn report_ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Problems) {
     let is_set = spec.using_port_forward == Some(true);
-    problems.without_effect(
+    problems.report_no_effect(
         "spec.usingPortForward",
         is_set,
         "set spec.listenPort of the BgpConf to the port that routers connect to",
@@ -76,7 +77,7 @@ pub(super) fn report_ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Pro
 
     let timers = spec.timers.as_ref().and_then(|timers| timers.config.as_ref());
     let interval = timers.and_then(|timers| timers.minimum_advertisement_interval.as_deref()).map(str::trim);
-    problems.without_effect(
+    problems.report_no_effect(
         "spec.timers.config.minimumAdvertisementInterval",
         interval.is_some_and(|text| !matches!(text, "" | "0")),
         "ironlb sends each change immediately, so that routers stop using a failed node without delay",
@@ -90,11 +91,11 @@ pub(super) fn report_ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Pro
 fn report_ignored_in_family(path: &str, entry: &AfiSafi, problems: &mut Problems) {
     let is_off = entry.config.as_ref().is_some_and(|config| config.enabled == Some(false));
     let why = "every listed family is enabled: remove the family from the list";
-    problems.without_effect(&format!("{path}.config.enabled"), is_off, why);
+    problems.report_no_effect(&format!("{path}.config.enabled"), is_off, why);
 
     let add_paths = entry.add_paths.as_ref().and_then(|paths| paths.config.as_ref());
     let receives = add_paths.is_some_and(|config| config.receive == Some(true));
-    problems.without_effect(&format!("{path}.addPaths.config.receive"), receives, NOTHING_IS_IMPORTED);
+    problems.report_no_effect(&format!("{path}.addPaths.config.receive"), receives, NOTHING_IS_IMPORTED);
 }
 
 fn report_ignored_in_peer_conf(conf: &PeerConf, problems: &mut Problems) {
@@ -110,7 +111,7 @@ fn report_ignored_in_peer_conf(conf: &PeerConf, problems: &mut Problems) {
         ("sendCommunity", is_nonzero(conf.send_community), "communities are always sent"),
         ("allowOwnAs", is_nonzero(conf.allow_own_as), NOTHING_IS_IMPORTED),
     ] {
-        problems.without_effect(&format!("spec.conf.{field}"), is_set, why);
+        problems.report_no_effect(&format!("spec.conf.{field}"), is_set, why);
     }
 }
 
@@ -124,7 +125,7 @@ fn report_ignored_in_transport(transport: &Transport, problems: &mut Problems) {
         ("remoteAddress", has_text(transport.remote_address.as_deref()), "ironlb uses spec.conf.neighborAddress"),
         ("tcpMss", is_nonzero(transport.tcp_mss), "the kernel determines the MSS automatically"),
     ] {
-        problems.without_effect(&format!("spec.transport.{field}"), is_set, why);
+        problems.report_no_effect(&format!("spec.transport.{field}"), is_set, why);
     }
 }
 
@@ -152,7 +153,7 @@ pub(super) fn report_ignored_in_graceful_restart(field: &str, given: &api::Grace
         ("localRestarting", given.local_restarting == Some(true), A_STATE),
         ("mode", has_text(given.mode.as_deref()), "set helperOnly and notificationEnabled instead"),
     ] {
-        problems.without_effect(&format!("{field}.{name}"), is_set, why);
+        problems.report_no_effect(&format!("{field}.{name}"), is_set, why);
     }
 }
 

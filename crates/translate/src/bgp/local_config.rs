@@ -26,9 +26,9 @@ pub(super) fn local_config(spec: &api::BgpConfSpec, problems: &mut Problems) -> 
         policy,
     } = spec;
 
-    problems.compare("spec.routerId", router_id.as_ref(), "spec.routerID", router_id_v1alpha1.as_ref());
-    problems.compare("spec.listenPort", listen_port.as_ref(), "spec.port", port_v1alpha1.as_ref());
-    problems.without_effect("spec.useMultiplePaths", *use_multiple_paths == Some(true), NOTHING_IS_IMPORTED);
+    problems.compare_spellings("spec.routerId", router_id.as_ref(), "spec.routerID", router_id_v1alpha1.as_ref());
+    problems.compare_spellings("spec.listenPort", listen_port.as_ref(), "spec.port", port_v1alpha1.as_ref());
+    problems.report_no_effect("spec.useMultiplePaths", *use_multiple_paths == Some(true), NOTHING_IS_IMPORTED);
 
     LocalBgpConfig {
         asn: asn(*cluster_asn),
@@ -47,14 +47,14 @@ pub(super) fn local_config(spec: &api::BgpConfSpec, problems: &mut Problems) -> 
 /// A BGP identifier is any number except 0, written as an IPv4 address (RFC 6286 section 2.1).
 fn read_router_id(text: Option<&str>, problems: &mut Problems) -> Option<Ipv4Addr> {
     const INSTEAD: &str = "each node uses its first IPv4 InternalIP as its router ID";
-    match problems.address("spec.routerId", text, INSTEAD)? {
+    match problems.read_address("spec.routerId", text, INSTEAD)? {
         IpAddr::V4(id) if !id.is_unspecified() => Some(id),
         other => {
             let message = format!(
                 "invalid router ID {other}: expected an IPv4 address other than 0.0.0.0; \
                  until this is corrected, {INSTEAD}"
             );
-            problems.invalid("spec.routerId", message);
+            problems.report_invalid("spec.routerId", message);
             None
         }
     }
@@ -65,7 +65,7 @@ fn read_listen_port(given: Option<i64>, problems: &mut Problems) -> Option<u16> 
     match given {
         None | Some(0) => Some(BGP_PORT),
         Some(..0) => None,
-        Some(port) => problems.number(
+        Some(port) => problems.read_number(
             "spec.listenPort",
             Some(port),
             1..=u16::MAX,
@@ -79,7 +79,7 @@ fn read_listen_addresses(texts: &[String], problems: &mut Problems) -> Vec<IpAdd
     for (index, text) in texts.iter().enumerate() {
         match address::parse_address(text.trim()) {
             Ok(address) => addresses.push(address),
-            Err(problem) => problems.invalid(&format!("spec.listenAddresses[{index}]"), problem.to_string()),
+            Err(problem) => problems.report_invalid(&format!("spec.listenAddresses[{index}]"), problem.to_string()),
         }
     }
 

@@ -64,7 +64,7 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
     let source_address = read_source_address(source_address.as_deref(), neighbor, problems);
     let source_interface = read_source_interface(source_interface.as_deref(), has_source_address, neighbor, problems);
 
-    let node_selector = problems.selector("spec.nodeSelector", node_selector.as_ref());
+    let node_selector = problems.read_selector("spec.nodeSelector", node_selector.as_ref());
     let distance = read_distance(ebgp_multihop.as_ref(), ttl_security.as_ref(), problems);
     let timers = read_timers(timers.as_ref(), problems);
     let port = read_remote_port(remote_port, problems);
@@ -96,7 +96,7 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
 /// As in OpenELB, 0 means the default.
 fn read_remote_port(given: Option<i64>, problems: &mut Problems) -> u16 {
     let port = given.filter(|port| *port != 0);
-    problems.number("spec.transport.remotePort", port, 1..=u16::MAX, "ironlb uses 179").unwrap_or(BGP_PORT)
+    problems.read_number("spec.transport.remotePort", port, 1..=u16::MAX, "ironlb uses 179").unwrap_or(BGP_PORT)
 }
 
 /// `spec.conf`, merged with `spec.config` of v1alpha1.
@@ -133,13 +133,13 @@ fn read_conf(conf: Option<&PeerConf>, old: Option<&PeerConfigV1alpha1>, problems
     } = conf.cloned().unwrap_or_default();
     let PeerConfigV1alpha1 { neighbor_address: old_address, peer_as: old_peer_as } = old.cloned().unwrap_or_default();
 
-    problems.compare(
+    problems.compare_spellings(
         "spec.conf.neighborAddress",
         address.as_ref(),
         "spec.config.neighborAddress",
         old_address.as_ref(),
     );
-    problems.compare(
+    problems.compare_spellings(
         "spec.conf.peerAs",
         peer_as.map(u32::from).as_ref(),
         "spec.config.peerAs",
@@ -169,16 +169,17 @@ struct Reported;
 fn read_peer_as(number: Option<Asn>, dynamic: Option<&str>, problems: &mut Problems) -> Option<PeerAs> {
     const DYNAMIC: &str = "spec.conf.dynamicAs";
     if let Some(number) = number {
-        problems.without_effect(DYNAMIC, dynamic.is_some(), "spec.conf.peerAs overrides it; remove one of them");
+        problems.report_no_effect(DYNAMIC, dynamic.is_some(), "spec.conf.peerAs overrides it; remove one of them");
         return Some(PeerAs::Number(number));
     }
 
     let Some(word) = dynamic else {
-        problems.invalid("spec.conf.peerAs", "the peer's AS number is missing, so no session is started".to_owned());
+        problems
+            .report_invalid("spec.conf.peerAs", "the peer's AS number is missing, so no session is started".to_owned());
         return None;
     };
     if word != "External" {
-        problems.invalid(
+        problems.report_invalid(
             DYNAMIC,
             format!(
                 "invalid value {}: expected External; until this is corrected, no session is started",
@@ -200,7 +201,7 @@ fn default_gateway(word: &str, interface: Option<InterfaceName>, problems: &mut 
                  until this is corrected, no session is started",
                 quoted(word)
             );
-            problems.invalid(DISCOVERY, message);
+            problems.report_invalid(DISCOVERY, message);
             return None;
         }
     };
@@ -219,16 +220,16 @@ fn read_neighbor(
         None => None,
         Some(Ok(name)) => Some(name),
         Some(Err(problem)) => {
-            problems.invalid("spec.conf.neighborInterface", problem.to_string());
+            problems.report_invalid("spec.conf.neighborInterface", problem.to_string());
             return None;
         }
     };
 
     if non_blank(address).is_some() {
         let why = "spec.conf.neighborAddress overrides it; remove one of them";
-        problems.without_effect(DISCOVERY, discovery.is_some(), why);
-        let address = problems.address(ADDRESS, address, "no session is started")?;
-        return neighbor_at(address, interface).map_err(|message| problems.invalid(ADDRESS, message)).ok();
+        problems.report_no_effect(DISCOVERY, discovery.is_some(), why);
+        let address = problems.read_address(ADDRESS, address, "no session is started")?;
+        return neighbor_at(address, interface).map_err(|message| problems.report_invalid(ADDRESS, message)).ok();
     }
     if let Some(word) = discovery {
         return default_gateway(word, interface, problems);
@@ -237,7 +238,7 @@ fn read_neighbor(
         return Some(Neighbor::Interface(interface));
     }
 
-    problems.invalid(ADDRESS, "the peer's address is missing, so no session is started".to_owned());
+    problems.report_invalid(ADDRESS, "the peer's address is missing, so no session is started".to_owned());
     None
 }
 
@@ -268,7 +269,7 @@ fn read_password(
 
     let Some(name) = name.clone().filter(|name| !name.is_empty()) else {
         let message = "the name of the Secret is missing; until this is corrected, no session is started".to_owned();
-        problems.invalid("spec.passwordSecretRef.name", message);
+        problems.report_invalid("spec.passwordSecretRef.name", message);
         return Err(Reported);
     };
     if plain.is_some() {
@@ -288,7 +289,7 @@ fn read_plain_password(plain: Option<&str>, problems: &mut Problems) -> Result<O
                  until this is corrected, no session is started",
                 text.len()
             );
-            problems.invalid("spec.conf.authPassword", message);
+            problems.report_invalid("spec.conf.authPassword", message);
             Err(Reported)
         }
         Some(text) => {
@@ -311,11 +312,11 @@ fn read_source_address(
         return Ok(None);
     }
 
-    let own = problems.address(FIELD, text, "no session is started").ok_or(Reported)?;
+    let own = problems.read_address(FIELD, text, "no session is started").ok_or(Reported)?;
     if let Some(peer @ (Neighbor::Address(_) | Neighbor::DefaultGateway { .. })) = neighbor
         && own.is_ipv4() != peer.is_ipv4()
     {
-        problems.invalid(FIELD, format!("{own} cannot reach {peer}, which has a different IP family"));
+        problems.report_invalid(FIELD, format!("{own} cannot reach {peer}, which has a different IP family"));
         return Err(Reported);
     }
     Ok(Some(own))
@@ -330,11 +331,11 @@ fn read_source_interface(
     const FIELD: &str = "spec.sourceInterface";
     let Some(text) = text else { return Ok(None) };
     if has_source_address {
-        problems.without_effect(FIELD, true, "spec.sourceAddress overrides it; remove one of them");
+        problems.report_no_effect(FIELD, true, "spec.sourceAddress overrides it; remove one of them");
         return Ok(None);
     }
     if matches!(neighbor, Some(Neighbor::LinkLocal { .. } | Neighbor::Interface(_))) {
-        problems.without_effect(FIELD, true, "a link-local session uses spec.conf.neighborInterface instead");
+        problems.report_no_effect(FIELD, true, "a link-local session uses spec.conf.neighborInterface instead");
         return Ok(None);
     }
 
@@ -343,7 +344,7 @@ fn read_source_interface(
         // No packet of a LAN arrives on `lo`, but it is the usual place for a routed address.
         Err(interface::InterfaceError::Loopback) => Ok(Some(text.into())),
         Err(problem) => {
-            problems.invalid(FIELD, format!("{problem}; until this is corrected, no session is started"));
+            problems.report_invalid(FIELD, format!("{problem}; until this is corrected, no session is started"));
             Err(Reported)
         }
     }
@@ -355,7 +356,7 @@ fn read_multihop_ttl(given: Option<&EbgpMultihop>, problems: &mut Problems) -> O
         return None;
     }
     let ttl = multihop_ttl.filter(|ttl| *ttl != 0);
-    Some(problems.number("spec.ebgpMultihop.multihopTtl", ttl, 1..=u8::MAX, "ironlb uses 255").unwrap_or(u8::MAX))
+    Some(problems.read_number("spec.ebgpMultihop.multihopTtl", ttl, 1..=u8::MAX, "ironlb uses 255").unwrap_or(u8::MAX))
 }
 
 fn read_distance(multihop: Option<&EbgpMultihop>, security: Option<&TtlSecurity>, problems: &mut Problems) -> Distance {
@@ -368,7 +369,8 @@ fn read_distance(multihop: Option<&EbgpMultihop>, security: Option<&TtlSecurity>
         let message = "spec.ttlSecurity also sets the TTL and takes precedence: remove one of them".to_owned();
         problems.add("spec.ebgpMultihop", IssueReason::Ignored, message);
     }
-    let hops = problems.number("spec.ttlSecurity.hops", hops, 1..=254, "ironlb uses 1 (a neighbor on the same link)");
+    let hops =
+        problems.read_number("spec.ttlSecurity.hops", hops, 1..=254, "ironlb uses 1 (a neighbor on the same link)");
     Distance::Security(hops.unwrap_or(1))
 }
 
@@ -380,19 +382,19 @@ fn read_timers(given: Option<&Timers>, problems: &mut Problems) -> SessionTimers
     let longest = u64::from(u16::MAX);
 
     let mut hold_time =
-        problems.seconds(&format!("{PATH}.holdTime"), hold_time.as_deref(), 0..=longest, default.hold_time);
+        problems.read_seconds(&format!("{PATH}.holdTime"), hold_time.as_deref(), 0..=longest, default.hold_time);
     // RFC 4271 section 4.2: "The calculated value MUST be either zero or at least three seconds."
     if (1..3).contains(&hold_time.as_secs()) {
         let message =
             "the hold time must be 0 or at least 3 seconds; until this is corrected, ironlb uses 3".to_owned();
-        problems.invalid(&format!("{PATH}.holdTime"), message);
+        problems.report_invalid(&format!("{PATH}.holdTime"), message);
         hold_time = Duration::from_secs(3);
     }
 
     let field = format!("{PATH}.keepaliveInterval");
-    let keepalive = problems.seconds(&field, keepalive_interval.as_deref(), 0..=longest, Duration::ZERO);
+    let keepalive = problems.read_seconds(&field, keepalive_interval.as_deref(), 0..=longest, Duration::ZERO);
     SessionTimers {
-        connect_retry: problems.seconds(
+        connect_retry: problems.read_seconds(
             &format!("{PATH}.connectRetry"),
             connect_retry.as_deref(),
             1..=longest,
@@ -433,7 +435,7 @@ fn read_families(
 
     if read.is_empty() {
         let message = "none of the families is supported, so no session is started".to_owned();
-        problems.invalid("spec.afiSafis", message);
+        problems.report_invalid("spec.afiSafis", message);
     }
     read
 }
@@ -477,14 +479,14 @@ fn read_private_as(word: Option<&str>, problems: &mut Problems) -> PrivateAs {
                 "invalid value {}: expected NONE, ALL or REPLACE; until this is corrected, ironlb uses ALL",
                 quoted(word)
             );
-            problems.invalid(FIELD, message);
+            problems.report_invalid(FIELD, message);
             PrivateAs::Remove
         }
     }
 }
 
 fn read_send_max(field: &str, given: Option<i64>, problems: &mut Problems) -> Option<u8> {
-    problems.number(field, given, 0..=u8::MAX, "ADD-PATH is not offered")
+    problems.read_number(field, given, 0..=u8::MAX, "ADD-PATH is not offered")
 }
 
 fn read_bfd_interval(field: &str, milliseconds: Option<i64>, problems: &mut Problems) -> Duration {
@@ -492,7 +494,7 @@ fn read_bfd_interval(field: &str, milliseconds: Option<i64>, problems: &mut Prob
     const DEFAULT: u64 = 300;
     /// The longest interval. Chosen: with a longer one, BGP's hold time finds a failure first.
     const LONGEST: u64 = 60_000;
-    let read = problems.number(field, milliseconds, 1..=LONGEST, &format!("ironlb uses {DEFAULT} ms"));
+    let read = problems.read_number(field, milliseconds, 1..=LONGEST, &format!("ironlb uses {DEFAULT} ms"));
     Duration::from_millis(read.unwrap_or(DEFAULT))
 }
 
@@ -508,15 +510,15 @@ fn read_bfd(given: Option<&Bfd>, problems: &mut Problems) -> Option<BfdSettings>
         minimum_ttl,
         strict,
     } = *given?;
-    problems.without_effect("spec.bfd", enabled.is_none(), "set spec.bfd.enabled: true");
+    problems.report_no_effect("spec.bfd", enabled.is_none(), "set spec.bfd.enabled: true");
     if enabled != Some(true) {
         return None;
     }
 
     let receive_interval = read_bfd_interval("spec.bfd.receiveIntervalMilliseconds", receive, problems);
     let transmit_interval = read_bfd_interval("spec.bfd.transmitIntervalMilliseconds", transmit, problems);
-    let multiplier = problems.number("spec.bfd.detectMultiplier", detect_multiplier, 1..=u8::MAX, "ironlb uses 3");
-    let ttl = problems.number("spec.bfd.minimumTtl", minimum_ttl, 1..=u8::MAX, &format!("ironlb uses {MIN_TTL}"));
+    let multiplier = problems.read_number("spec.bfd.detectMultiplier", detect_multiplier, 1..=u8::MAX, "ironlb uses 3");
+    let ttl = problems.read_number("spec.bfd.minimumTtl", minimum_ttl, 1..=u8::MAX, &format!("ironlb uses {MIN_TTL}"));
     Some(BfdSettings {
         receive_interval,
         transmit_interval,

@@ -43,13 +43,13 @@ pub(crate) fn routes(given: Option<&api::EipBgp>, problems: &mut Problems) -> Ro
         enabled: _,
     } = given;
 
-    let length_v4 = problems.number("spec.bgp.aggregationLength", *aggregation_length, 1..=32, HOST_ROUTES);
-    let length_v6 = problems.number("spec.bgp.aggregationLengthV6", *aggregation_length_v6, 1..=128, HOST_ROUTES);
+    let length_v4 = problems.read_number("spec.bgp.aggregationLength", *aggregation_length, 1..=32, HOST_ROUTES);
+    let length_v6 = problems.read_number("spec.bgp.aggregationLengthV6", *aggregation_length_v6, 1..=128, HOST_ROUTES);
     RouteSettings {
         aggregation_v4: length_v4.filter(|length| *length < 32),
         aggregation_v6: length_v6.filter(|length| *length < 128),
-        local_pref: problems.number("spec.bgp.localPref", *local_pref, 0..=u32::MAX, "ironlb uses the default"),
-        med: problems.number("spec.bgp.med", *med, 0..=u32::MAX, "no MED is sent"),
+        local_pref: problems.read_number("spec.bgp.localPref", *local_pref, 0..=u32::MAX, "ironlb uses the default"),
+        med: problems.read_number("spec.bgp.med", *med, 0..=u32::MAX, "no MED is sent"),
         communities: read_set("spec.bgp.communities", communities.as_deref(), problems, community),
         large_communities: read_set(
             "spec.bgp.largeCommunities",
@@ -57,7 +57,9 @@ pub(crate) fn routes(given: Option<&api::EipBgp>, problems: &mut Problems) -> Ro
             problems,
             large_community,
         ),
-        prepend: problems.number("spec.bgp.asPathPrepend", *as_path_prepend, 0..=MAX_PREPEND, NO_PREPEND).unwrap_or(0),
+        prepend: problems
+            .read_number("spec.bgp.asPathPrepend", *as_path_prepend, 0..=MAX_PREPEND, NO_PREPEND)
+            .unwrap_or(0),
         peers: peers.as_ref().map(|peers| peers.iter().cloned().collect()),
         weighted: weighted.unwrap_or(false),
     }
@@ -73,7 +75,7 @@ fn read_set<T: Ord>(
     for (index, text) in given.unwrap_or_default().iter().enumerate() {
         match parse(text.trim()) {
             Ok(value) => _ = read.insert(value),
-            Err(message) => problems.invalid(&format!("{field}[{index}]"), message),
+            Err(message) => problems.report_invalid(&format!("{field}[{index}]"), message),
         }
     }
     read

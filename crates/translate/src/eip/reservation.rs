@@ -21,7 +21,7 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
         let reservee =
             reservee(namespace.as_deref(), name.as_deref(), service_selector.as_ref()).unwrap_or_else(|error| {
                 let message = format!("{error}; until this is corrected, no Service gets the address");
-                problems.invalid(&format!("spec.reservations[{index}]"), message);
+                problems.report_invalid(&format!("spec.reservations[{index}]"), message);
                 Reservee::Unreadable
             });
 
@@ -29,7 +29,8 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
         let (ranges, bad) = address::parse_list(address.as_deref().unwrap_or_default());
         unreadable |= !bad.is_empty();
         for problem in bad {
-            problems.invalid(&field, format!("{problem}; until this is corrected, the Eip allocates no addresses"));
+            problems
+                .report_invalid(&field, format!("{problem}; until this is corrected, the Eip allocates no addresses"));
         }
 
         report_outside_pool(&field, &ranges, pool, problems);
@@ -57,7 +58,7 @@ fn report_outside_pool(field: &str, ranges: &[AddressRange], pool: &Pool, proble
             "this Eip does not allocate {outside}: \
              add the address to spec.address, remove it from spec.exclude, or remove it here"
         );
-        problems.invalid(field, message);
+        problems.report_invalid(field, message);
     }
 }
 
@@ -66,7 +67,7 @@ fn report_overlap(field: &str, range: AddressRange, reserved: &Reserved, problem
         let message = format!(
             "{shared} is also in spec.reservations[{earlier}], which takes precedence: remove it from one of the two"
         );
-        problems.invalid(field, message);
+        problems.report_invalid(field, message);
     }
 }
 

@@ -109,7 +109,8 @@ fn read_eip(meta: &ObjectMeta, service: &mut Service, details: &mut RequestDetai
     let Some((source, text)) = pick_winner(&all, Request::Eip, details) else { return };
 
     if text.len() > MAX_REQUEST {
-        problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: list fewer Eips"));
+        problems
+            .report_invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: list fewer Eips"));
     }
     service.wanted_eip = eip_name(Some(cut(text, MAX_REQUEST)));
     service.eip_source = Some(source);
@@ -131,7 +132,7 @@ fn read_addresses(
     match requested::parse(text) {
         Ok(requested) => service.requested = requested,
         Err(message) => {
-            problems.invalid(&field(source), format!("invalid address request: {message}"));
+            problems.report_invalid(&field(source), format!("invalid address request: {message}"));
             service.requested_unreadable = Some(cut(text, MAX_REQUEST).to_owned());
         }
     }
