@@ -256,13 +256,13 @@ spec:
                           description: The name of the BgpPeer.
                           type: string
                         peerAs:
-                          description: The router's AS number in this session, or else in the last one.
+                          description: The router's AS number in the current or most recent session.
                           format: int64
                           maximum: 4294967295.0
                           minimum: 0.0
                           type: integer
                         peerRouterId:
-                          description: The router's router ID in this session, or else in the last one.
+                          description: The peer's router ID in the current or most recent session.
                           type: string
                         reason:
                           description: >-
@@ -489,7 +489,7 @@ spec:
                   owners.
                 type: boolean
               layer2:
-                description: The vips for which the node answers in Layer 2.
+                description: The Service addresses (vips) that the node answers for in Layer 2.
                 properties:
                   draining:
                     description: |-
@@ -575,14 +575,14 @@ spec:
                 maxItems: 32
                 type: array
               version:
-                description: The speaker's version of ironlb.
+                description: The ironlb version that the speaker runs.
                 type: string
               withheld:
                 description: >-
-                  Up to 100 vips that the node could announce and does not, with the reason. Each
+                  Up to 100 vips that the node could announce but does not, with the reason. Each
                   namespace gets an equal share.
                 items:
-                  description: A vip this node could announce and does not.
+                  description: A vip this node could announce but does not.
                   properties:
                     message:
                       description: A human-readable explanation of the reason.
@@ -599,7 +599,7 @@ spec:
                 maxItems: 100
                 type: array
               withheldCount:
-                description: The number of vips that the node could announce and does not.
+                description: The number of vips that the node could announce but does not.
                 format: int64
                 type: integer
             type: object

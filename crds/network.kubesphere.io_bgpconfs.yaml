@@ -65,10 +65,12 @@ spec:
                     format: int64
                     type: integer
                   enabled:
-                    description: "If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false."
+                    description: |-
+                      If true, speakers offer graceful restart to the router, unless `helperOnly` is true. If false, the other fields
+                      are ignored, and a BgpPeer uses the settings of the BgpConf. Default: false.
                     type: boolean
                   helperOnly:
-                    description: "If true, speakers do not ask the router to keep their routes. Default: false."
+                    description: "If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false."
                     type: boolean
                   localRestarting:
                     description: "Has no effect: this is a state, not a setting."
@@ -77,7 +79,7 @@ spec:
                     description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
                     type: boolean
                   mode:
-                    description: Has no effect.
+                    description: "Has no effect: use `helperOnly` and `notificationEnabled` instead."
                     type: string
                   notificationEnabled:
                     description: "If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false."
@@ -113,11 +115,11 @@ spec:
                 description: "The name of a ConfigMap in ironlb's namespace whose key `gobgp.conf` holds an export policy. Default: no policy."
                 type: string
               port:
-                description: The name of `listenPort` in v1alpha1.
+                description: The v1alpha1 name of `listenPort`. Used only if `listenPort` is not set.
                 format: int64
                 type: integer
               routerID:
-                description: The name of `routerId` in v1alpha1.
+                description: The v1alpha1 name of `routerId`. Used only if `routerId` is not set.
                 type: string
               routerId:
                 description: |-
@@ -267,10 +269,12 @@ spec:
                     format: int64
                     type: integer
                   enabled:
-                    description: "If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false."
+                    description: |-
+                      If true, speakers offer graceful restart to the router, unless `helperOnly` is true. If false, the other fields
+                      are ignored, and a BgpPeer uses the settings of the BgpConf. Default: false.
                     type: boolean
                   helperOnly:
-                    description: "If true, speakers do not ask the router to keep their routes. Default: false."
+                    description: "If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false."
                     type: boolean
                   localRestarting:
                     description: "Has no effect: this is a state, not a setting."
@@ -279,7 +283,7 @@ spec:
                     description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
                     type: boolean
                   mode:
-                    description: Has no effect.
+                    description: "Has no effect: use `helperOnly` and `notificationEnabled` instead."
                     type: string
                   notificationEnabled:
                     description: "If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false."
@@ -315,11 +319,11 @@ spec:
                 description: "The name of a ConfigMap in ironlb's namespace whose key `gobgp.conf` holds an export policy. Default: no policy."
                 type: string
               port:
-                description: The name of `listenPort` in v1alpha1.
+                description: The v1alpha1 name of `listenPort`. Used only if `listenPort` is not set.
                 format: int64
                 type: integer
               routerID:
-                description: The name of `routerId` in v1alpha1.
+                description: The v1alpha1 name of `routerId`. Used only if `routerId` is not set.
                 type: string
               routerId:
                 description: |-

@@ -41,7 +41,7 @@ spec:
             description: A BGP peer and which nodes have a session with it.
             properties:
               addPaths:
-                description: The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty.
+                description: "The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty. Default: disabled."
                 properties:
                   sendMax:
                     description: "The maximum number of paths to send for one prefix, in v1alpha1. Default: 1."
@@ -59,7 +59,7 @@ spec:
                       description: "ADD-PATH (RFC 7911) for this family, which sends several next hops for one prefix. Default: disabled."
                       properties:
                         config:
-                          description: The settings of ADD-PATH.
+                          description: The ADD-PATH settings for this family.
                           properties:
                             receive:
                               description: "Has no effect: ironlb does not use received routes."
@@ -97,7 +97,7 @@ spec:
                       description: "Graceful restart for this family. Default: enabled if the session uses graceful restart."
                       properties:
                         config:
-                          description: The settings of graceful restart.
+                          description: The graceful restart settings for this family.
                           properties:
                             enabled:
                               description: "If false, the router does not keep the routes of this family during a graceful restart. Default: true."
@@ -118,7 +118,7 @@ spec:
                     minimum: 1.0
                     type: integer
                   enabled:
-                    description: "If true, each node runs a BFD session with the router. The other fields apply only then. Default: false."
+                    description: "If true, each node runs a BFD session with the router. If false, the other fields are ignored. Default: false."
                     type: boolean
                   minimumTtl:
                     description: "With `multihop`, packets that arrive with a lower TTL are dropped. Default: 254."
@@ -175,12 +175,12 @@ spec:
                     minimum: 0.0
                     type: integer
                   neighborAddress:
-                    description: >-
-                      The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or
-                      `neighborInterface` is set.
+                    description: |-
+                      The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or `neighborInterface` is set. For a
+                      link-local address, also set `neighborInterface`; a zone ID such as `%eth0` is not supported.
                     type: string
                     x-kubernetes-validations:
-                    - message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, 2001:db8::1, fe80::1%eth0)"
+                    - message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, 2001:db8::1); for a link-local address, also set spec.conf.neighborInterface"
                       optionalOldSelf: true
                       rule: >-
                         (oldSelf.hasValue() && oldSelf.value() == self) || (isIP(self) ||
@@ -235,13 +235,13 @@ spec:
                     type: string
                 type: object
               config:
-                description: The name of `conf` in v1alpha1.
+                description: The v1alpha1 name of `conf`. Fields in `conf` take precedence.
                 properties:
                   neighborAddress:
-                    description: The name of `conf.neighborAddress` in v1alpha1.
+                    description: The v1alpha1 name of `conf.neighborAddress`. Used only if that field is not set.
                     type: string
                   peerAs:
-                    description: The name of `conf.peerAs` in v1alpha1.
+                    description: The v1alpha1 name of `conf.peerAs`. Used only if that field is not set.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -262,18 +262,21 @@ spec:
                 type: object
               gracefulRestart:
                 description: |-
-                  Graceful restart (RFC 4724) for this session. It overrides the BgpConf only if `enabled` is true. Default: the
-                  settings of the BgpConf.
+                  Graceful restart (RFC 4724) for this session. If `enabled` is true, these settings replace those of the BgpConf.
+                  Otherwise the BgpConf applies, even if `enabled` is false. To turn off graceful restart for this session only,
+                  set both `enabled` and `helperOnly` to true. Default: the settings of the BgpConf.
                 properties:
                   deferralTime:
                     description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                   enabled:
-                    description: "If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false."
+                    description: |-
+                      If true, speakers offer graceful restart to the router, unless `helperOnly` is true. If false, the other fields
+                      are ignored, and a BgpPeer uses the settings of the BgpConf. Default: false.
                     type: boolean
                   helperOnly:
-                    description: "If true, speakers do not ask the router to keep their routes. Default: false."
+                    description: "If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false."
                     type: boolean
                   localRestarting:
                     description: "Has no effect: this is a state, not a setting."
@@ -282,7 +285,7 @@ spec:
                     description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
                     type: boolean
                   mode:
-                    description: Has no effect.
+                    description: "Has no effect: use `helperOnly` and `notificationEnabled` instead."
                     type: string
                   notificationEnabled:
                     description: "If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false."
@@ -357,7 +360,9 @@ spec:
                     pattern: ^[-._a-zA-Z0-9]{1,253}$
                     type: string
                   name:
-                    description: The Secret's name.
+                    description: >-
+                      The name of the Secret. It must be listed in the chart value
+                      `speaker.passwordSecrets`.
                     pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
                     type: string
                 required:
@@ -704,7 +709,7 @@ spec:
             description: A BGP peer and which nodes have a session with it.
             properties:
               addPaths:
-                description: The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty.
+                description: "The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty. Default: disabled."
                 properties:
                   sendMax:
                     description: "The maximum number of paths to send for one prefix, in v1alpha1. Default: 1."
@@ -722,7 +727,7 @@ spec:
                       description: "ADD-PATH (RFC 7911) for this family, which sends several next hops for one prefix. Default: disabled."
                       properties:
                         config:
-                          description: The settings of ADD-PATH.
+                          description: The ADD-PATH settings for this family.
                           properties:
                             receive:
                               description: "Has no effect: ironlb does not use received routes."
@@ -760,7 +765,7 @@ spec:
                       description: "Graceful restart for this family. Default: enabled if the session uses graceful restart."
                       properties:
                         config:
-                          description: The settings of graceful restart.
+                          description: The graceful restart settings for this family.
                           properties:
                             enabled:
                               description: "If false, the router does not keep the routes of this family during a graceful restart. Default: true."
@@ -781,7 +786,7 @@ spec:
                     minimum: 1.0
                     type: integer
                   enabled:
-                    description: "If true, each node runs a BFD session with the router. The other fields apply only then. Default: false."
+                    description: "If true, each node runs a BFD session with the router. If false, the other fields are ignored. Default: false."
                     type: boolean
                   minimumTtl:
                     description: "With `multihop`, packets that arrive with a lower TTL are dropped. Default: 254."
@@ -838,12 +843,12 @@ spec:
                     minimum: 0.0
                     type: integer
                   neighborAddress:
-                    description: >-
-                      The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or
-                      `neighborInterface` is set.
+                    description: |-
+                      The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or `neighborInterface` is set. For a
+                      link-local address, also set `neighborInterface`; a zone ID such as `%eth0` is not supported.
                     type: string
                     x-kubernetes-validations:
-                    - message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, 2001:db8::1, fe80::1%eth0)"
+                    - message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, 2001:db8::1); for a link-local address, also set spec.conf.neighborInterface"
                       optionalOldSelf: true
                       rule: >-
                         (oldSelf.hasValue() && oldSelf.value() == self) || (isIP(self) ||
@@ -898,13 +903,13 @@ spec:
                     type: string
                 type: object
               config:
-                description: The name of `conf` in v1alpha1.
+                description: The v1alpha1 name of `conf`. Fields in `conf` take precedence.
                 properties:
                   neighborAddress:
-                    description: The name of `conf.neighborAddress` in v1alpha1.
+                    description: The v1alpha1 name of `conf.neighborAddress`. Used only if that field is not set.
                     type: string
                   peerAs:
-                    description: The name of `conf.peerAs` in v1alpha1.
+                    description: The v1alpha1 name of `conf.peerAs`. Used only if that field is not set.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -925,18 +930,21 @@ spec:
                 type: object
               gracefulRestart:
                 description: |-
-                  Graceful restart (RFC 4724) for this session. It overrides the BgpConf only if `enabled` is true. Default: the
-                  settings of the BgpConf.
+                  Graceful restart (RFC 4724) for this session. If `enabled` is true, these settings replace those of the BgpConf.
+                  Otherwise the BgpConf applies, even if `enabled` is false. To turn off graceful restart for this session only,
+                  set both `enabled` and `helperOnly` to true. Default: the settings of the BgpConf.
                 properties:
                   deferralTime:
                     description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                   enabled:
-                    description: "If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false."
+                    description: |-
+                      If true, speakers offer graceful restart to the router, unless `helperOnly` is true. If false, the other fields
+                      are ignored, and a BgpPeer uses the settings of the BgpConf. Default: false.
                     type: boolean
                   helperOnly:
-                    description: "If true, speakers do not ask the router to keep their routes. Default: false."
+                    description: "If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false."
                     type: boolean
                   localRestarting:
                     description: "Has no effect: this is a state, not a setting."
@@ -945,7 +953,7 @@ spec:
                     description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
                     type: boolean
                   mode:
-                    description: Has no effect.
+                    description: "Has no effect: use `helperOnly` and `notificationEnabled` instead."
                     type: string
                   notificationEnabled:
                     description: "If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false."
@@ -1020,7 +1028,9 @@ spec:
                     pattern: ^[-._a-zA-Z0-9]{1,253}$
                     type: string
                   name:
-                    description: The Secret's name.
+                    description: >-
+                      The name of the Secret. It must be listed in the chart value
+                      `speaker.passwordSecrets`.
                     pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
                     type: string
                 required:

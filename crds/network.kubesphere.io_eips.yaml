@@ -177,8 +177,8 @@ spec:
                         pattern: ":"
                 description: |-
                   The router through which replies return, at most one for each IP family. It applies to connections that arrive
-                  on the node's interface to this router, except from the subnet of the Service's address. Default: replies follow
-                  the routes of the node.
+                  on the node's interface to this router, except from the subnet of the Service's address. Default: replies use
+                  the node's routing table.
                 items:
                   pattern: >-
                     ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
@@ -384,7 +384,7 @@ spec:
                     type: integer
                 type: object
               reservations:
-                description: "Addresses that are reserved for specific Services, even while these Services do not exist. Default: none."
+                description: "Addresses that are reserved for specific Services, even if those Services do not exist yet. Default: none."
                 items:
                   description: Addresses that are reserved for one Service by name, or for Services by label.
                   oneOf:
@@ -809,8 +809,8 @@ spec:
                         pattern: ":"
                 description: |-
                   The router through which replies return, at most one for each IP family. It applies to connections that arrive
-                  on the node's interface to this router, except from the subnet of the Service's address. Default: replies follow
-                  the routes of the node.
+                  on the node's interface to this router, except from the subnet of the Service's address. Default: replies use
+                  the node's routing table.
                 items:
                   pattern: >-
                     ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
@@ -1016,7 +1016,7 @@ spec:
                     type: integer
                 type: object
               reservations:
-                description: "Addresses that are reserved for specific Services, even while these Services do not exist. Default: none."
+                description: "Addresses that are reserved for specific Services, even if those Services do not exist yet. Default: none."
                 items:
                   description: Addresses that are reserved for one Service by name, or for Services by label.
                   oneOf:

@@ -35,13 +35,13 @@ pub struct BgpConfSpec {
     /// The BGP router ID, as an IPv4 address. Set it only in a cluster with one node, because each node needs a unique
     /// ID. Default: each node's first IPv4 InternalIP.
     pub router_id: Option<String>,
-    /// The name of `routerId` in v1alpha1.
+    /// The v1alpha1 name of `routerId`. Used only if `routerId` is not set.
     #[serde(rename = "routerID")]
     pub router_id_v1alpha1: Option<String>,
     /// The TCP port on which speakers accept connections from routers. A negative number disables listening. Default:
     /// 179.
     pub listen_port: Option<i64>,
-    /// The name of `listenPort` in v1alpha1.
+    /// The v1alpha1 name of `listenPort`. Used only if `listenPort` is not set.
     #[serde(rename = "port")]
     pub port_v1alpha1: Option<i64>,
     /// The local addresses on which speakers accept connections from routers. Default: all.
@@ -62,7 +62,8 @@ pub struct BgpConfSpec {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GracefulRestart {
-    /// If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false.
+    /// If true, speakers offer graceful restart to the router, unless `helperOnly` is true. If false, the other fields
+    /// are ignored, and a BgpPeer uses the settings of the BgpConf. Default: false.
     pub enabled: Option<bool>,
     /// How long the router keeps the routes after the session is lost, in seconds. Default: 30.
     pub restart_time: Option<i64>,
@@ -72,7 +73,7 @@ pub struct GracefulRestart {
     pub stale_routes_time: Option<i64>,
     /// Has no effect: the router sends its own restart time.
     pub peer_restart_time: Option<i64>,
-    /// If true, speakers do not ask the router to keep their routes. Default: false.
+    /// If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false.
     pub helper_only: Option<bool>,
     /// If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false.
     pub notification_enabled: Option<bool>,
@@ -82,7 +83,7 @@ pub struct GracefulRestart {
     pub peer_restarting: Option<bool>,
     /// Has no effect: this is a state, not a setting.
     pub local_restarting: Option<bool>,
-    /// Has no effect.
+    /// Has no effect: use `helperOnly` and `notificationEnabled` instead.
     pub mode: Option<String>,
 }
 

@@ -30,9 +30,9 @@ use crate::{Asn, GracefulRestart, limits};
 pub struct BgpPeerSpec {
     /// The router's address and AS number, and the basic settings of the session.
     pub conf: Option<PeerConf>,
-    /// The name of `conf` in v1alpha1.
+    /// The v1alpha1 name of `conf`. Fields in `conf` take precedence.
     pub config: Option<PeerConfigV1alpha1>,
-    /// The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty.
+    /// The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty. Default: disabled.
     pub add_paths: Option<AddPathsV1alpha1>,
     /// Has no effect, as in OpenELB since 0.4 (a field of v1alpha1).
     pub using_port_forward: Option<bool>,
@@ -42,8 +42,9 @@ pub struct BgpPeerSpec {
     pub timers: Option<Timers>,
     /// Settings for the TCP connection.
     pub transport: Option<Transport>,
-    /// Graceful restart (RFC 4724) for this session. It overrides the BgpConf only if `enabled` is true. Default: the
-    /// settings of the BgpConf.
+    /// Graceful restart (RFC 4724) for this session. If `enabled` is true, these settings replace those of the BgpConf.
+    /// Otherwise the BgpConf applies, even if `enabled` is false. To turn off graceful restart for this session only,
+    /// set both `enabled` and `helperOnly` to true. Default: the settings of the BgpConf.
     pub graceful_restart: Option<GracefulRestart>,
     /// The address families of the session. Default: the family of the router's address, or both families for an
     /// unnumbered session.
@@ -74,7 +75,8 @@ pub struct BgpPeerSpec {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerConf {
-    /// The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or `neighborInterface` is set.
+    /// The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or `neighborInterface` is set. For a
+    /// link-local address, also set `neighborInterface`; a zone ID such as `%eth0` is not supported.
     pub neighbor_address: Option<String>,
     /// The router's AS number. Required, unless `dynamicAs` is set.
     pub peer_as: Option<Asn>,
@@ -123,9 +125,9 @@ pub struct PeerConf {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerConfigV1alpha1 {
-    /// The name of `conf.neighborAddress` in v1alpha1.
+    /// The v1alpha1 name of `conf.neighborAddress`. Used only if that field is not set.
     pub neighbor_address: Option<String>,
-    /// The name of `conf.peerAs` in v1alpha1.
+    /// The v1alpha1 name of `conf.peerAs`. Used only if that field is not set.
     pub peer_as: Option<Asn>,
 }
 
@@ -245,7 +247,7 @@ pub struct Family {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AddPaths {
-    /// The settings of ADD-PATH.
+    /// The ADD-PATH settings for this family.
     pub config: Option<AddPathsConfig>,
 }
 
@@ -266,7 +268,7 @@ pub struct AddPathsConfig {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MpGracefulRestart {
-    /// The settings of graceful restart.
+    /// The graceful restart settings for this family.
     pub config: Option<MpGracefulRestartConfig>,
 }
 
@@ -284,7 +286,7 @@ pub struct MpGracefulRestartConfig {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Bfd {
-    /// If true, each node runs a BFD session with the router. The other fields apply only then. Default: false.
+    /// If true, each node runs a BFD session with the router. If false, the other fields are ignored. Default: false.
     pub enabled: Option<bool>,
     /// The minimum interval between packets from the router (`RequiredMinRxInterval`). Default: 300.
     #[schemars(range(min = 1, max = 60_000))]
@@ -310,7 +312,7 @@ pub struct Bfd {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("required" = ["name"]))]
 pub struct PasswordSecretRef {
-    /// The Secret's name.
+    /// The name of the Secret. It must be listed in the chart value `speaker.passwordSecrets`.
     #[schemars(pattern(limits::DNS_SUBDOMAIN))]
     pub name: Option<String>,
     /// The key in the Secret that contains the password. Default: `password`.

@@ -98,14 +98,14 @@ pub struct EipSpec {
     /// different ports. Default: `Namespace`.
     #[schemars(extend("enum" = ["Namespace", "Cluster", "Never"]))]
     pub sharing: Option<String>,
-    /// Addresses that are reserved for specific Services, even while these Services do not exist. Default: none.
+    /// Addresses that are reserved for specific Services, even if those Services do not exist yet. Default: none.
     #[schemars(length(max = MAX_ENTRIES))]
     pub reservations: Option<Vec<Reservation>>,
     /// Limits the number of addresses per namespace. Default: no limit.
     pub quota: Option<Quota>,
     /// The router through which replies return, at most one for each IP family. It applies to connections that arrive
-    /// on the node's interface to this router, except from the subnet of the Service's address. Default: replies follow
-    /// the routes of the node.
+    /// on the node's interface to this router, except from the subnet of the Service's address. Default: replies use
+    /// the node's routing table.
     #[schemars(length(max = 2), inner(pattern(limits::address())), extend("anyOf" = limits::one_of_each_family()))]
     pub gateways: Option<Vec<String>>,
     /// Settings for the protocols `layer2` and `vip`.

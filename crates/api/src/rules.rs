@@ -99,7 +99,7 @@ pub const RULES: &[CrdRule] = &[
         rule: "isIP(self) || (self.contains('%') && isIP(self.split('%', 2)[0]) \
                && self.split('%', 2)[1].matches('^[^%/\\\\s]+$'))",
         message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address \
-                  (192.0.2.1, 2001:db8::1, fe80::1%eth0)",
+                  (192.0.2.1, 2001:db8::1); for a link-local address, also set spec.conf.neighborInterface",
         field: None,
     },
 ];

@@ -13,8 +13,7 @@ use serde_with::skip_serializing_none;
 use crate::Asn;
 
 /// The highest number of entries in `layer2.owned`. The count beside the list is exact. Chosen: an entry has about 150
-/// bytes, so the list
-/// needs a tenth of the largest object in etcd.
+/// bytes, so the list needs a tenth of the largest object in etcd.
 pub const MAX_OWNED: usize = 1000;
 
 /// The highest number of entries in `withheld`. The count beside the list is exact. Chosen: each entry has a whole
@@ -80,7 +79,7 @@ pub struct SpeakerSummarySpec {}
 // Otherwise `managedFields` would name each field, and add a third to each watch event.
 #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct SpeakerStatus {
-    /// The speaker's version of ironlb.
+    /// The ironlb version that the speaker runs.
     pub version: Option<String>,
     /// An ID that changes each time the speaker restarts.
     pub incarnation: Option<String>,
@@ -112,15 +111,15 @@ pub struct SpeakerStatus {
     /// The ID of the newest key with which this speaker authenticates its hellos. The ID is not secret.
     #[schemars(length(max = 16))]
     pub key_id: Option<String>,
-    /// The vips for which the node answers in Layer 2.
+    /// The Service addresses (vips) that the node answers for in Layer 2.
     pub layer2: Option<SpeakerLayer2>,
     /// The sessions and routes of the node.
     pub bgp: Option<SpeakerBgp>,
     /// Connection draining: nodes forward packets to the node that has their connection.
     pub forwarding: Option<SpeakerForwarding>,
-    /// The number of vips that the node could announce and does not.
+    /// The number of vips that the node could announce but does not.
     pub withheld_count: Option<i64>,
-    /// Up to 100 vips that the node could announce and does not, with the reason. Each namespace gets an equal share.
+    /// Up to 100 vips that the node could announce but does not, with the reason. Each namespace gets an equal share.
     #[schemars(extend("maxItems" = MAX_WITHHELD))]
     pub withheld: Option<Vec<WithheldVip>>,
     /// The vips that another host also uses.
@@ -393,9 +392,9 @@ pub struct SpeakerSession {
     pub local_address: Option<String>,
     /// The router's address and port in the current connection or connection attempt.
     pub remote_address: Option<String>,
-    /// The router's AS number in this session, or else in the last one.
+    /// The router's AS number in the current or most recent session.
     pub peer_as: Option<Asn>,
-    /// The router's router ID in this session, or else in the last one.
+    /// The peer's router ID in the current or most recent session.
     pub peer_router_id: Option<String>,
     /// The interface through which the router is reached.
     pub interface: Option<String>,
@@ -457,7 +456,7 @@ pub struct SpeakerBfd {
     pub message: Option<String>,
 }
 
-/// A vip this node could announce and does not.
+/// A vip this node could announce but does not.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -12,7 +12,7 @@ const ROUTER_ID: Expect = Expect::Reject {
 const NEIGHBOR: Expect = Expect::Reject {
     field: "spec.conf.neighborAddress",
     message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, \
-              2001:db8::1, fe80::1%eth0)",
+              2001:db8::1); for a link-local address, also set spec.conf.neighborInterface",
 };
 
 /// The first spec for updates of a BgpConf.
