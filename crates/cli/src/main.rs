@@ -159,7 +159,7 @@ mod tests {
         else {
             panic!("another command");
         };
-        assert_eq!(args.conflict_quarantine, ironlb_model::CONFLICT_COUNTS);
+        assert_eq!(args.conflict_quarantine, ironlb_model::CONFLICT_EXPIRY);
     }
 
     #[test]

@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{CONFLICT_COUNTS, MacAddr, NodeName, Snapshot, Timestamp, WallTime};
+use ironlb_model::{CONFLICT_EXPIRY, MacAddr, NodeName, Snapshot, Timestamp, WallTime};
 
 use crate::overlay::AddressConflict;
 
 /// An address, the host that uses it, and the node that heard the host.
 type Heard = (IpAddr, MacAddr, NodeName);
 
-/// A speaker lists a conflict for [`CONFLICT_COUNTS`]. The controller may see the first report this much later. Chosen:
+/// A speaker lists a conflict for [`CONFLICT_EXPIRY`]. The controller may see the first report this much later. Chosen:
 /// a speaker writes every 2 s, and tries again after 10 s.
 const REPORT_DELAY: Duration = Duration::from_secs(30);
 
@@ -52,7 +52,7 @@ impl ConflictMemory {
 
         let is_active = |last: &LastHeard| last.seen_at + lifetime > now;
         self.heard.retain(|heard, last| {
-            let has_aged_out_of_report = now.since(last.seen_at) + REPORT_DELAY >= CONFLICT_COUNTS;
+            let has_aged_out_of_report = now.since(last.seen_at) + REPORT_DELAY >= CONFLICT_EXPIRY;
             // An expired conflict is kept while it is reported, so that it is not taken for a new one.
             reported.contains_key(heard) || (has_aged_out_of_report && is_active(last))
         });

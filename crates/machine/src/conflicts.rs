@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{CONFLICT_COUNTS, MAX_CONFLICTS, MacAddr, ReportedConflict, Timestamp, WallTime};
+use ironlb_model::{CONFLICT_EXPIRY, MAX_CONFLICTS, MacAddr, ReportedConflict, Timestamp, WallTime};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct HeardConflicts {
@@ -28,12 +28,12 @@ impl HeardConflicts {
 
     /// Removes expired claims, so that a new controller does not take them for new ones.
     pub(crate) fn forget_old(&mut self, now: Timestamp) {
-        self.heard.retain(|_, (_, at)| *at + CONFLICT_COUNTS > now);
+        self.heard.retain(|_, (_, at)| *at + CONFLICT_EXPIRY > now);
     }
 
     /// When the next claim expires.
     pub(crate) fn due(&self) -> Option<Timestamp> {
-        self.heard.values().map(|(_, at)| *at + CONFLICT_COUNTS).min()
+        self.heard.values().map(|(_, at)| *at + CONFLICT_EXPIRY).min()
     }
 
     /// The last claim of each host on each vip.

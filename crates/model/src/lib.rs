@@ -91,7 +91,7 @@ pub use service::{
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::Snapshot;
 pub use speaker::{
-    BgpReport, BlockedPath, CONFLICT_COUNTS, Interface, Interfaces, LanReport, MAX_CONFLICTS, ReportedConflict,
+    BgpReport, BlockedPath, CONFLICT_EXPIRY, Interface, Interfaces, LanReport, MAX_CONFLICTS, ReportedConflict,
     ReportedInterface, SpeakerReport, Taken, WithheldVip,
 };
 pub use time::{ResourceVersion, Timestamp, WallTime};

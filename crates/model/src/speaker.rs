@@ -13,7 +13,7 @@ use crate::{
 /// A conflict lasts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which
 /// names their own address, about once a minute. So the conflict stays while the host uses the address, and ends soon
 /// after the host has stopped.
-pub const CONFLICT_COUNTS: Duration = Duration::from_mins(5);
+pub const CONFLICT_EXPIRY: Duration = Duration::from_mins(5);
 
 /// A report lists at most this many conflicts. Chosen: users do not read longer lists.
 pub const MAX_CONFLICTS: usize = 100;
