@@ -195,8 +195,8 @@ impl fmt::Display for WithholdCause {
                  advertise this address",
             ),
             Self::NodeBooting => f.write_str(
-                "this node has just booted, and other nodes advertise this address; waiting for the kube-proxy health \
-                 check and speaker.bootDelay",
+                "this node has just booted or returned to service, and other nodes advertise this address; after a \
+                 boot, it waits for the kube-proxy health check and speaker.bootDelay",
             ),
             // A condition of each Service with this address shows the message. One owner may not know the Services of
             // another: name none.

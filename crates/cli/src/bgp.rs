@@ -83,6 +83,7 @@ impl<'a> Session<'a> {
             (Some(message), _, _) => message.clone(),
             (None, Some("AdminDown"), _) => "the router has disabled it".to_owned(),
             (None, _, Some(diagnostic)) if bfd.downs > Some(0) => format!("it went down: {diagnostic}"),
+            (None, _, None) if bfd.downs > Some(0) => "it went down".to_owned(),
             _ => "it has never been up".to_owned(),
         };
         Some(format!("BFD is {}; {why}", bfd.state.as_deref().unwrap_or(UNKNOWN)))

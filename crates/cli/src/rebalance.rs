@@ -108,7 +108,7 @@ fn has_unlisted(snapshot: &Snapshot, node: &NodeName) -> bool {
 async fn read_snapshot(client: &Client, running: &Running) -> anyhow::Result<Snapshot> {
     let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::All).await;
     match view.missing.first() {
-        Some(missing) => bail!("you need permission to {} ({})", missing.part.permission(), missing.error),
+        Some(missing) => bail!("{missing}"),
         None => Ok(view.snapshot),
     }
 }

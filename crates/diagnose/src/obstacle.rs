@@ -103,8 +103,8 @@ impl fmt::Display for Obstacle {
                      and other nodes advertise this address",
             ),
             Self::NodeBooting => f.write_str(
-                "this node has just booted, and other nodes advertise this address; \
-                 it waits for the health check of kube-proxy and for speaker.bootDelay",
+                "this node has just booted or returned to service, and other nodes advertise this address; after a \
+                 boot, it waits for the kube-proxy health check and speaker.bootDelay",
             ),
             Self::NotListed => {
                 f.write_str("the Speaker of this node has a truncated address list that does not include this address")

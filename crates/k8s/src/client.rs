@@ -89,6 +89,16 @@ pub enum WatchError {
     Stopped,
 }
 
+impl WatchError {
+    /// The error of a request for one object. There, 404 usually means that the object is missing, not its CRD.
+    pub(crate) fn for_object(self, name: &str) -> Self {
+        match self {
+            Self::NoSuchKind => Self::Refused { code: 404, message: format!("{name} not found") },
+            other => other,
+        }
+    }
+}
+
 impl From<kube::Error> for WatchError {
     fn from(error: kube::Error) -> Self {
         match error {

@@ -62,10 +62,8 @@ pub async fn list(
 /// The object does not exist, or the API server refuses the request or does not answer.
 pub async fn get(client: &Client, path: &str, name: &str) -> Result<Value, WatchError> {
     let request = Request::new(path).get(name, &GetParams::default()).map_err(kube::Error::BuildRequest)?;
-    match answered(client.request::<Box<RawValue>>(request)).await {
-        Err(WatchError::NoSuchKind) => Err(WatchError::Refused { code: 404, message: format!("{name} not found") }),
-        answer => answer.map(|text| parse_object(&text)),
-    }
+    let text = answered(client.request::<Box<RawValue>>(request)).await.map_err(|error| error.for_object(name))?;
+    Ok(parse_object(&text))
 }
 
 /// The end of the log of a pod's container, or of the container's previous run.

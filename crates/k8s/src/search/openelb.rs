@@ -207,6 +207,7 @@ async fn record_takeover(client: &Client, trusted: &TrustedNamespaces) {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), &trusted.own);
     let patch = Patch::Merge(json!({"data": {TAKEN_OVER: "true"}}));
     if let Err(error) = answered(api.patch(RECORD, &PatchParams::default(), &patch)).await {
+        let error = error.for_object(RECORD);
         tracing::warn!(
             %error,
             object = RECORD,
