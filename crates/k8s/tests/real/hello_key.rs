@@ -1,4 +1,4 @@
-//! The Secret with the keys for hellos.
+//! The Secret with the hello keys.
 
 use anyhow::Result;
 use ironlb_k8s::poll::hello_key::{NoKey, SECRET, follow, provide};

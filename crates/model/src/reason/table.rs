@@ -194,7 +194,7 @@ reasons! {
         MissingHelloKey: Error, "The speaker has no key for its hellos, so Layer 2 failover is slow.",
             "Check the logs of the controller, which creates the Secret `ironlb-hello-key`. Delete this Secret if it \
              is invalid.",
-            "security.md#the-key-for-hellos";
+            "security.md#the-hello-key";
     }
     "BGP" {
         Established: Info, "Each node that the BgpPeer selects has an established session.", "";

@@ -144,7 +144,7 @@ async fn report(ns: &TestNamespace<'_>) -> Result<()> {
     let key = site
         .shell(&directory, &format!("kubectl -n {NAMESPACE} get secret ironlb-hello-key -o jsonpath='{{.data.*}}'"))
         .await?;
-    ensure!(key.len() >= 32, "the key for hellos is {key:?}");
+    ensure!(key.len() >= 32, "the hello key is {key:?}");
     for archive in ["outside.tar.gz", "inside.tar.gz"] {
         let all = site.shell(&directory, &format!("tar -xzOf {archive}")).await?;
         let leak = all.lines().find(|line| line.contains(SECRET) || line.contains(key.trim()));
