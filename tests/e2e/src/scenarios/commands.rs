@@ -41,7 +41,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ensure!(!advice.contains("BfdDisabled"), "the hold time is short: {advice}");
     contains(
         &advice,
-        &["A test in a pod proves nothing", "WARNING GracefulRestartDisabled", "WARNING AffinityBehindEcmp"],
+        &["A test in a pod would bypass that path", "WARNING GracefulRestartDisabled", "WARNING AffinityBehindEcmp"],
     )?;
     ensure!(!advice.contains('\u{1b}'), "colour without a terminal: {advice:?}");
     let on_terminal = format!(
