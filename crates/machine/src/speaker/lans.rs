@@ -176,7 +176,13 @@ impl Speaker {
         let exists = |vip: IpAddr| decided.layer2.contains_key(&vip) || decided.withheld.contains_key(&vip);
         let lan_count = self.lans.len();
         for (interface, lan) in &mut self.lans {
-            let candidacies = claimable.remove(interface).unwrap_or_default();
+            let mut candidacies = claimable.remove(interface).unwrap_or_default();
+            // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the
+            // vip free.
+            if lan.members().lack_hellos() {
+                candidacies.retain(|vip, _| !lacks_local_endpoint(*vip, decided));
+            }
+
             let election = Election {
                 new: decided.new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect(),
                 candidacies,
@@ -192,12 +198,6 @@ impl Speaker {
 
     /// True if this node may keep or take a vip for which it is a candidate.
     fn may_claim(&self, vip: IpAddr, lan: &Lan, decided: &Announcements) -> bool {
-        // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the vip
-        // free.
-        let lacks_endpoint = matches!(decided.withheld.get(&vip), Some(WithholdCause::NoLocalEndpoint { .. }));
-        if lacks_endpoint && lan.members().lack_hellos() {
-            return false;
-        }
         if lan.owners().is_own(vip) {
             return true;
         }
@@ -285,6 +285,10 @@ impl Speaker {
         self.answer_again_at = None;
         self.outputs.push_back(Output::Answer(by_interface));
     }
+}
+
+fn lacks_local_endpoint(vip: IpAddr, decided: &Announcements) -> bool {
+    matches!(decided.withheld.get(&vip), Some(WithholdCause::NoLocalEndpoint { .. }))
 }
 
 /// True if this node claims vips of dead nodes, and neither gains nor yields another vip.
