@@ -74,9 +74,8 @@ impl<'j> Judgement<'j> {
         for (rule, passing) in &rules {
             match rule {
                 Rule::Selector | Rule::Endpoint => self.require(passing),
-                // These two rules leave the owner to the check below.
                 Rule::Interface => self.nodes.intersect(passing),
-                Rule::Subnet => self.require_subnet(passing, snapshot, view),
+                Rule::Subnet => self.narrow_to_subnet(passing, snapshot, view),
                 Rule::Health
                 | Rule::Network
                 | Rule::Drain
@@ -89,9 +88,16 @@ impl<'j> Judgement<'j> {
             }
         }
         self.rules = rules;
+        self.drop_ineligible_owner();
+    }
 
+    fn drop_ineligible_owner(&mut self) {
+        let Some(owner) = self.owner else { return };
         // This node cannot see the interfaces of some nodes. If such a node is the owner, it has a suitable one.
-        self.owner = self.owner.filter(|owner| self.nodes.contains(*owner) || self.eip_rules.unknown.contains(*owner));
+        let has_unknown_interfaces = self.eip_rules.unknown.contains(owner);
+        if !self.nodes.contains(owner) && !has_unknown_interfaces {
+            self.owner = None;
+        }
     }
 
     /// Applies a rule that holds even if no node passes it.
@@ -101,7 +107,7 @@ impl<'j> Judgement<'j> {
     }
 
     /// Keeps the nodes on the subnet of the vip, or else those on the LAN where clients look for it.
-    fn require_subnet(&mut self, on_subnet: &NodeSet, snapshot: &Snapshot, view: &LocalView) {
+    fn narrow_to_subnet(&mut self, on_subnet: &NodeSet, snapshot: &Snapshot, view: &LocalView) {
         if let Some(nodes) = self.nodes.overlap(on_subnet) {
             self.nodes = nodes;
             return;
@@ -515,8 +521,9 @@ impl<'a> EipRules<'a> {
         }
     }
 
-    /// The nodes that may take the vip of a cordoned owner. `None` for other owners. Other nodes see no owner while the
-    /// vip is offered.
+    /// The nodes that may take the vip of a cordoned owner.
+    ///
+    /// `None` if the vip stays: its owner is not cordoned, has no healthy neighbor, or forwarding is blocked.
     fn successors_after_cordon(
         &self,
         candidates: &Candidates<'_>,
@@ -524,6 +531,7 @@ impl<'a> EipRules<'a> {
         owner: Option<usize>,
     ) -> Option<NodeSet> {
         let Cordon { cordoned, healthy } = candidates.cordons.get(&IpFamily::of(vip))?;
+        // While a cordoned owner offers the vip to other nodes, they see no owner.
         let Some(owner) = owner else { return Some(healthy.clone()) };
         if !cordoned.contains(owner) {
             return None;

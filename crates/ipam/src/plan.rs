@@ -113,7 +113,7 @@ impl<'a> Drafts<'a> {
         drafts
     }
 
-    /// Tries `allocate` for each open need.
+    /// Tries `allocate` for each open need. The last pass also completes the verdicts.
     fn run_pass(
         &mut self,
         pass: Pass,
@@ -121,6 +121,7 @@ impl<'a> Drafts<'a> {
         allocation: &mut Allocation<'a>,
         observer: &mut impl Observer,
     ) {
+        let is_last_pass = pass == Pass::Any;
         for Waiting { index, service, needs, .. } in &mut self.waiting {
             let verdict = &mut self.services[*index].verdict;
             for need in needs.iter_mut().filter(|need| need.is_open(pass)) {
@@ -135,10 +136,9 @@ impl<'a> Drafts<'a> {
                 }
             }
 
-            if pass == Pass::Any {
+            if is_last_pass {
                 complete_verdict(verdict, service, needs.drain(..));
-                // The controller does not write such a status for now. The address was taken only so that no other
-                // Service gets it.
+                // The status of a contended Service is not written yet, so its new addresses are only reserved.
                 if allocation.overlay.contended.contains_key(&service.id) {
                     verdict.vips.retain(|vip| !vip.is_new);
                 }

@@ -31,10 +31,10 @@ pub(crate) const COMPARED: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct Sharers<'a> {
     ids: BTreeSet<&'a ServiceId>,
-    first: Vec<&'a Service>,
+    always_compared: Vec<&'a Service>,
     /// For each rule of sharing except that of ports: a later holder that breaks the rule, or differs from the first
     /// holder.
-    unlike: [Option<&'a Service>; 6],
+    counterexamples: [Option<&'a Service>; 6],
     /// The later holders that use each port. Two are enough, because one may be the Service that asks.
     ports: BTreeMap<Port, [Option<&'a Service>; 2]>,
 }
@@ -58,14 +58,20 @@ impl<'a> Sharers<'a> {
         if !is_new {
             return false;
         }
-        if self.first.len() < COMPARED {
-            self.first.push(service);
-            return true;
-        }
 
-        // A later holder is kept only if it is the first to differ in a rule, or one of the first two on a port.
-        let first = self.first[0];
-        let differences = [
+        if self.always_compared.len() < COMPARED {
+            self.always_compared.push(service);
+        } else {
+            self.record_counterexamples(address, service, settings);
+            self.record_ports(service);
+        }
+        true
+    }
+
+    /// Keeps the holder for each rule that has no counterexample yet.
+    fn record_counterexamples(&mut self, address: IpAddr, service: &'a Service, settings: &Settings) {
+        let first = self.always_compared[0];
+        let is_counterexample_by_rule = [
             check_ours(service, settings).is_err(),
             !service.requested.contains(&address),
             !offers_without_key(service),
@@ -73,18 +79,20 @@ impl<'a> Sharers<'a> {
             service.id.namespace != first.id.namespace,
             !have_same_nodes(service, first),
         ];
-        for (unlike, differs) in self.unlike.iter_mut().zip(differences) {
-            if differs && unlike.is_none() {
-                *unlike = Some(service);
+        for (slot, is_counterexample) in self.counterexamples.iter_mut().zip(is_counterexample_by_rule) {
+            if is_counterexample && slot.is_none() {
+                *slot = Some(service);
             }
         }
+    }
 
+    fn record_ports(&mut self, service: &'a Service) {
         for port in &service.ports {
-            if let Some(free) = self.ports.entry(*port).or_default().iter_mut().find(|user| user.is_none()) {
+            let slots = self.ports.entry(*port).or_default();
+            if let Some(free) = slots.iter_mut().find(|slot| slot.is_none()) {
                 *free = Some(service);
             }
         }
-        true
     }
 
     /// The other holders with which this Service is compared. Their number has a limit.
@@ -92,7 +100,8 @@ impl<'a> Sharers<'a> {
         let is_other = |holder: &&'a Service| holder.id != service.id;
         let port_users = service.ports.iter().filter_map(|port| self.ports.get(port));
         let same_port = port_users.flat_map(|users| users.iter().flatten()).copied().find(is_other);
-        self.first.iter().chain(self.unlike.iter().flatten()).copied().filter(is_other).chain(same_port)
+        let holders = self.always_compared.iter().chain(self.counterexamples.iter().flatten());
+        holders.copied().filter(is_other).chain(same_port)
     }
 }
 

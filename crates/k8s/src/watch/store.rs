@@ -240,29 +240,30 @@ impl<K: Kind> Store<K> {
         }
     }
 
+    /// Stores or removes one object, and raises the signal if anything changed.
     pub(crate) fn apply(&self, reading: Reading<K>, version: ResourceVersion) {
-        let Reading { key, value, issues, uid, of_node } = self.trim(reading);
-        let own = self.status_if_own(of_node);
-        let has_new_own = own != self.own_status(&key);
+        let Reading { key, value, issues, uid, of_node: node_status } = self.trim(reading);
+        let own_status = self.status_if_own(node_status);
+        let own_status_changed = own_status != self.own_status(&key);
 
         // A store has one writer, so the value stays the same between two locks.
         let before = self.get(&key);
-        let is_new = before.as_deref() != value.as_ref();
-        let value = if is_new { value.map(Arc::new) } else { before.clone() };
-        if is_new {
+        let value_changed = before.as_deref() != value.as_ref();
+        let value = if value_changed { value.map(Arc::new) } else { before.clone() };
+        if value_changed {
             K::index(&self.view, &key, before.as_deref(), value.as_ref());
         }
 
         let mut contents = self.contents();
         contents.version = contents.version.max(version);
-        match own {
-            Some(own) => contents.own.insert(key.clone(), own),
+        match own_status {
+            Some(status) => contents.own.insert(key.clone(), status),
             None => contents.own.remove(&key),
         };
-        let has_new_issues = contents.put(key, value, issues, uid);
+        let issues_changed = contents.put(key, value, issues, uid);
         drop(contents);
 
-        self.count_event(is_new || has_new_issues || has_new_own);
+        self.count_and_notify(value_changed || issues_changed || own_status_changed);
     }
 
     pub(crate) fn delete(&self, key: K::Key, version: ResourceVersion) {
@@ -303,7 +304,7 @@ impl<K: Kind> Store<K> {
         self.contents().trouble.replace(trouble)
     }
 
-    fn count_event(&self, changed: bool) {
+    fn count_and_notify(&self, changed: bool) {
         self.counters.events.add_one();
         if changed {
             self.signal.raise();

@@ -53,17 +53,20 @@ fn rank_annotations<'o>(
         all.swap(0, 1);
     }
 
-    // While ironlb's annotation takes precedence, each change of its value is a new request.
-    if let [(source, winner), others @ ..] = &all[..]
-        && !source.is_own()
-    {
-        for (_, other) in others {
-            if !agree(request, winner, other) && has_room_for(other) {
-                details.overridden.push((*other).to_owned());
-            }
-        }
-    }
+    details.overridden.extend(overridden_values(&all, request));
     all
+}
+
+/// The values that disagree with the first annotation in `ranked`.
+fn overridden_values(ranked: &[Written<'_>], request: Request) -> Vec<String> {
+    let [(source, winner), others @ ..] = ranked else { return Vec::new() };
+    // While ironlb's annotation takes precedence, each change of its value is a new request.
+    if source.is_own() {
+        return Vec::new();
+    }
+
+    let values = others.iter().map(|(_, value)| *value);
+    values.filter(|value| !agree(request, winner, value) && has_room_for(value)).map(str::to_owned).collect()
 }
 
 /// True if ironlb's annotation comes first, but only copies a value that was overridden before. It then loses its
