@@ -73,7 +73,7 @@ spec:
                     description: "If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false."
                     type: boolean
                   localRestarting:
-                    description: "Has no effect: this is a state, not a setting."
+                    description: "Has no effect: this is a status field."
                     type: boolean
                   longlivedEnabled:
                     description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
@@ -89,7 +89,7 @@ spec:
                     format: int64
                     type: integer
                   peerRestarting:
-                    description: "Has no effect: this is a state, not a setting."
+                    description: "Has no effect: this is a status field."
                     type: boolean
                   restartTime:
                     description: "How long the router keeps the routes after the session is lost, in seconds. Default: 30."
@@ -127,7 +127,7 @@ spec:
                   ID. Default: each node's first IPv4 InternalIP.
                 type: string
                 x-kubernetes-validations:
-                - message: "invalid router id: spec.routerId must be an IPv4 address (192.0.2.1), or empty for each node's own address"
+                - message: "invalid router ID: spec.routerId must be an IPv4 address such as 192.0.2.1, or empty to use each node's own address"
                   optionalOldSelf: true
                   rule: >-
                     (oldSelf.hasValue() && oldSelf.value() == self) || (self == '' || (isIP(self)
@@ -277,7 +277,7 @@ spec:
                     description: "If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false."
                     type: boolean
                   localRestarting:
-                    description: "Has no effect: this is a state, not a setting."
+                    description: "Has no effect: this is a status field."
                     type: boolean
                   longlivedEnabled:
                     description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
@@ -293,7 +293,7 @@ spec:
                     format: int64
                     type: integer
                   peerRestarting:
-                    description: "Has no effect: this is a state, not a setting."
+                    description: "Has no effect: this is a status field."
                     type: boolean
                   restartTime:
                     description: "How long the router keeps the routes after the session is lost, in seconds. Default: 30."
@@ -331,7 +331,7 @@ spec:
                   ID. Default: each node's first IPv4 InternalIP.
                 type: string
                 x-kubernetes-validations:
-                - message: "invalid router id: spec.routerId must be an IPv4 address (192.0.2.1), or empty for each node's own address"
+                - message: "invalid router ID: spec.routerId must be an IPv4 address such as 192.0.2.1, or empty to use each node's own address"
                   optionalOldSelf: true
                   rule: >-
                     (oldSelf.hasValue() && oldSelf.value() == self) || (self == '' || (isIP(self)

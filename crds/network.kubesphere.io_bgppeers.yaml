@@ -279,7 +279,7 @@ spec:
                     description: "If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false."
                     type: boolean
                   localRestarting:
-                    description: "Has no effect: this is a state, not a setting."
+                    description: "Has no effect: this is a status field."
                     type: boolean
                   longlivedEnabled:
                     description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
@@ -295,7 +295,7 @@ spec:
                     format: int64
                     type: integer
                   peerRestarting:
-                    description: "Has no effect: this is a state, not a setting."
+                    description: "Has no effect: this is a status field."
                     type: boolean
                   restartTime:
                     description: "How long the router keeps the routes after the session is lost, in seconds. Default: 30."
@@ -947,7 +947,7 @@ spec:
                     description: "If true, speakers do not offer graceful restart, so the router does not keep their routes. Default: false."
                     type: boolean
                   localRestarting:
-                    description: "Has no effect: this is a state, not a setting."
+                    description: "Has no effect: this is a status field."
                     type: boolean
                   longlivedEnabled:
                     description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
@@ -963,7 +963,7 @@ spec:
                     format: int64
                     type: integer
                   peerRestarting:
-                    description: "Has no effect: this is a state, not a setting."
+                    description: "Has no effect: this is a status field."
                     type: boolean
                   restartTime:
                     description: "How long the router keeps the routes after the session is lost, in seconds. Default: 30."

@@ -79,9 +79,9 @@ pub struct GracefulRestart {
     pub notification_enabled: Option<bool>,
     /// Has no effect: long-lived graceful restart (RFC 9494) is not supported.
     pub longlived_enabled: Option<bool>,
-    /// Has no effect: this is a state, not a setting.
+    /// Has no effect: this is a status field.
     pub peer_restarting: Option<bool>,
-    /// Has no effect: this is a state, not a setting.
+    /// Has no effect: this is a status field.
     pub local_restarting: Option<bool>,
     /// Has no effect: use `helperOnly` and `notificationEnabled` instead.
     pub mode: Option<String>,

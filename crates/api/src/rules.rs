@@ -88,8 +88,8 @@ pub const RULES: &[CrdRule] = &[
         path: &["spec", "routerId"],
         versions: Versions::All,
         rule: "self == '' || (isIP(self) && ip(self).family() == 4)",
-        message: "invalid router id: spec.routerId must be an IPv4 address (192.0.2.1), or empty for each node's own \
-                  address",
+        message: "invalid router ID: spec.routerId must be an IPv4 address such as 192.0.2.1, or empty to use each \
+                  node's own address",
         field: None,
     },
     CrdRule {

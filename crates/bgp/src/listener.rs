@@ -73,7 +73,7 @@ pub(crate) async fn listen(
                 %address,
                 error = message,
                 retry_in = ?wait,
-                "cannot listen for BGP; trying again; sessions that ironlb opens still work"
+                "cannot listen for BGP; trying again (outgoing connections still work)"
             );
         }
         report(&shared, address, Listening::Not(message.clone()));
@@ -85,7 +85,7 @@ pub(crate) async fn listen(
 
 fn describe(error: &io::Error, address: SocketAddr) -> String {
     match error.kind() {
-        ErrorKind::AddrInUse => format!("another process on this node listens on {address}"),
+        ErrorKind::AddrInUse => format!("another process on this node is listening on {address}"),
         ErrorKind::AddrNotAvailable => format!("this node does not have the address {}", address.ip()),
         ErrorKind::PermissionDenied => format!("no permission to listen on port {}", address.port()),
         _ if error.raw_os_error() == Some(libc::EAFNOSUPPORT) => {

@@ -68,7 +68,7 @@ impl<'a> Session<'a> {
     /// Why the session is not established.
     pub(crate) fn why_down(self) -> Option<String> {
         let Some(session) = self.current() else {
-            return Some("the report of this node is ignored: its speaker is not ready".to_owned());
+            return Some("this node's report is ignored: its speaker is not ready".to_owned());
         };
         if self.is_established() {
             return None;

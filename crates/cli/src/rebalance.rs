@@ -69,7 +69,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 
 fn print_plan(snapshot: &Snapshot, moves: &[Move]) {
     if moves.is_empty() {
-        println!("Nothing to move: the addresses are already balanced across the most suitable nodes.");
+        println!("Nothing to move: ironlb found no better node for any address.");
         return;
     }
 

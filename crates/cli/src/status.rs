@@ -397,7 +397,7 @@ fn show_services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing]) 
     let Served { all, without_address, not_announced } = Served::of(snapshot, missing);
     let with_address = all - without_address.len();
     let summary =
-        format!("{with_address} of {all} have an address; {} of those are not announced", not_announced.len());
+        format!("{with_address} of {all} have all their addresses; {} of those are not announced", not_announced.len());
     let tone = Tone::good_if(without_address.is_empty() && not_announced.is_empty());
     screen.section("Services that ironlb serves", [(tone, summary)]);
     screen.section("Services waiting for an address", service_table(&without_address));

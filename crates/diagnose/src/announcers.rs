@@ -433,12 +433,12 @@ impl<'a> Announcers<'a> {
         if let Some(node) = self.expired.get(&vip) {
             let message = format!(
                 "no current report lists this address, and Speaker {node} has expired: \
-                 its speaker has exited or cannot reach the API server; see the pods of the DaemonSet ironlb-speaker"
+                 its speaker has exited or cannot reach the API server; see the ironlb-speaker pods"
             );
             return found(ConditionStatus::Unknown, Reason::SpeakerNotReady, message);
         }
         if self.current.is_empty() {
-            let message = "no speaker is reporting: check that the pods of the DaemonSet ironlb-speaker are running";
+            let message = "no speaker is reporting: check that the ironlb-speaker pods are running";
             return found(ConditionStatus::False, Reason::SpeakerNotReady, message.to_owned());
         }
 

@@ -72,11 +72,11 @@ impl fmt::Display for Obstacle {
         match self {
             Self::NodeNotReady => f.write_str("the node is not Ready, so its last report is ignored"),
             Self::NoSpeaker => f.write_str(
-                "the speaker on this node has never reported its status: \
-                 check the pods of the DaemonSet ironlb-speaker",
+                "there is no Speaker object for this node: \
+                 check the ironlb-speaker pods",
             ),
             Self::SpeakerNotReady => f.write_str(
-                "the report of this node is ignored: its speaker is starting, has exited, \
+                "this node's report is ignored: its speaker is starting, has exited, \
                  or cannot reach the API server",
             ),
             Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
@@ -103,11 +103,11 @@ impl fmt::Display for Obstacle {
                      and other nodes advertise this address",
             ),
             Self::NodeBooting => f.write_str(
-                "this node has just booted or returned to service, and other nodes advertise this address; after a \
-                 boot, it waits for the kube-proxy health check and speaker.bootDelay",
+                "this node has just booted, and other nodes advertise this address; waiting for the kube-proxy health \
+                 check and speaker.bootDelay",
             ),
             Self::NotListed => {
-                f.write_str("the Speaker of this node has a truncated address list that does not include this address")
+                f.write_str("this node's Speaker has a truncated address list that does not include this address")
             }
             Self::NotYetAnnounced => f.write_str("this node has not yet reported whether it announces the address"),
         }

@@ -16,13 +16,13 @@ pub const VALUES: &str = "values.yaml";
 pub const OBJECTS: &str = "ironlb.yaml";
 pub const SECRETS: &str = "secrets.sh";
 
-const SCRIPT: &str = r#"# Copies the BGP passwords into Secrets in ironlb's namespace, and shows none of them.
+const SCRIPT: &str = r#"# Copies the BGP passwords into Secrets in ironlb's namespace, without printing them.
 # Run it while MetalLB's objects exist:
 #     bash secrets.sh [NAMESPACE]
 set -euo pipefail
 namespace=${1:-ironlb-system}
 
-# Makes the Secret $1 from a password in base64 on standard input.
+# Creates the Secret $1 from a password in base64 on standard input.
 store() {
   local password
   password=$(tr -d '\n')

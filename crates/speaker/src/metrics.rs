@@ -97,7 +97,7 @@ static WORKER: &[Metric<OfWorker>] = &[
     Metric::gauge(
         "ironlb_speaker_membership_members",
         &[],
-        "Number of live speakers on this node's LANs, including its own.",
+        "Number of live speakers that this node sees on its LANs, including its own.",
         |own, series| series.add(&[], own.members),
     ),
     Metric::gauge(

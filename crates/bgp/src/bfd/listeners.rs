@@ -187,7 +187,7 @@ impl Listener {
             }
             Err(error) => {
                 let message = if error.kind() == ErrorKind::AddrInUse {
-                    format!("another process on this node uses UDP port {port}, for example another BFD daemon")
+                    format!("another process on this node is using UDP port {port}, for example another BFD daemon")
                 } else {
                     format!("cannot listen on UDP port {port}: {error}")
                 };

@@ -182,8 +182,10 @@ async fn occupied_port_is_reported_and_retried() {
     one = End::start(5, ports);
     one.set(path(ONE, TWO), config(50));
     let status = one.reaches("trouble", |_, status| status.trouble.is_some()).await;
-    let message =
-        format!("another process on this node uses UDP port {}, for example another BFD daemon", ports.single_hop.0);
+    let message = format!(
+        "another process on this node is using UDP port {}, for example another BFD daemon",
+        ports.single_hop.0
+    );
     assert_eq!(status.trouble.as_deref(), Some(message.as_str()));
     // The driver sends nothing meanwhile, because the other daemon would get the answers.
     let from_one = UdpSocket::bind((TWO, ports.single_hop.1)).unwrap();

@@ -160,7 +160,7 @@ impl Report {
                 "the peer advertises more prefixes than ironlb counts; \
                  ironlb uses none of them, so configure the router to send none"
             ),
-            Notice::CollisionResolved { .. } => debug!(peer, "two connections with this peer; closed one of them"),
+            Notice::CollisionResolved { .. } => debug!(peer, "connection collision; closed one of the two connections"),
             Notice::ConnectionRefused(_) => debug!(peer, "closed an incoming connection, because the session is idle"),
             Notice::WaitingForBfd => info!(peer, "connected; waiting for BFD before the OPEN"),
             Notice::Ignored(kind) => debug!(peer, kind = kind.category(), "ignored a message that has no effect here"),

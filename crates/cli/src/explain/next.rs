@@ -46,16 +46,16 @@ fn opt_in_advice(why: NotOurs, page: &Page<'_>) -> Option<String> {
     );
     Some(match why {
         NotOurs::Deleting => return None,
-        NotOurs::NotLoadBalancer => "to have it served, set its spec.type to LoadBalancer".to_owned(),
+        NotOurs::NotLoadBalancer => "set spec.type to LoadBalancer so that the Service gets an address".to_owned(),
         NotOurs::OtherClass => format!(
-            "to have it served by ironlb, add its class to the chart value loadBalancerClass, \
+            "to let ironlb serve it, add its class to the chart value loadBalancerClass, \
              or recreate it with the class {}",
             page.running.settings.first_class()
         ),
-        NotOurs::OtherAnnotation => format!("to have it served by ironlb: {annotate}"),
+        NotOurs::OtherAnnotation => format!("to let ironlb serve it: {annotate}"),
         NotOurs::NotAnnotated => {
             format!(
-                "to have it served by ironlb: {annotate}; or serve all Services with the chart value serviceSelection: \
+                "to let ironlb serve it: {annotate}; or serve all Services with the chart value serviceSelection: \
                  all"
             )
         }

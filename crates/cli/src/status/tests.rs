@@ -158,7 +158,7 @@ fn long_lists_are_cut_and_counted() {
         with_service(&mut cluster, &format!("s{n:02}"), "10.9.9.9", false);
     }
     let text = render(&cluster, &running(1), None, &[]).to_string();
-    assert!(text.contains("0 of 27 have an address") && text.contains("  and 7 more\n"), "{text}");
+    assert!(text.contains("0 of 27 have all their addresses") && text.contains("  and 7 more\n"), "{text}");
     assert!(text.contains("1 of 2 replicas ready; there is no leader, so no addresses are allocated"), "{text}");
 }
 

@@ -117,7 +117,7 @@ fn check_speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Fin
         }
         message
     } else if set.updated < set.wanted {
-        format!("the rollout is incomplete; nodes with the new pod: {} of {}", set.updated, set.wanted)
+        format!("the rollout is incomplete; updated pods: {} of {}", set.updated, set.wanted)
     } else {
         return;
     };

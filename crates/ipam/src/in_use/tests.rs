@@ -69,13 +69,13 @@ fn no_service_gets_an_address_in_use() {
         (nothing, "192.168.0.255", "192.168.1.50", "subnet 192.168.0.0/24"),
         (second_lan, "10.1.0.255", "10.1.1.0", "subnet 10.1.0.0/24"),
         (six, "fd00::", "fd00::50", "subnet fd00::/64"),
-        (nothing, "0.0.0.0", "192.168.0.50", "routable"),
-        (nothing, "127.0.0.1", "192.168.0.50", "routable"),
-        (nothing, "169.254.1.1", "192.168.0.50", "routable"),
-        (nothing, "224.0.0.1", "239.255.255.255,240.0.0.1", "routable"),
-        (nothing, "fe80::1", "febf::1,fec0::1", "routable"),
-        (nothing, "::1", "::2", "routable"),
-        (nothing, "ff02::1", "fd00::50", "routable"),
+        (nothing, "0.0.0.0", "192.168.0.50", "not a routable"),
+        (nothing, "127.0.0.1", "192.168.0.50", "not a routable"),
+        (nothing, "169.254.1.1", "192.168.0.50", "not a routable"),
+        (nothing, "224.0.0.1", "239.255.255.255,240.0.0.1", "not a routable"),
+        (nothing, "fe80::1", "febf::1,fec0::1", "not a routable"),
+        (nothing, "::1", "::2", "not a routable"),
+        (nothing, "ff02::1", "fd00::50", "not a routable"),
     ] {
         let pool = eip("a", &format!("{used},{free}")).default_eip();
         let free = free.split(',').next_back().unwrap();

@@ -79,7 +79,7 @@ reasons! {
             "Label ironlb's namespace with `pod-security.kubernetes.io/enforce=privileged`.";
         ControllerNotReady: Error, "Controllers are missing. Without a leader, no Service gets an address and \
              conditions are out of date.",
-            "Check the pods of the Deployment `ironlb-controller` and their logs, and that their nodes can reach the \
+            "Check the `ironlb-controller` pods and their logs. Verify that their nodes can reach the \
              API server.",
             "troubleshooting.md#the-pods-do-not-start";
         PodNotReady: Error, "ironlb pods are missing, not ready, or not upgraded yet.",
@@ -126,8 +126,8 @@ reasons! {
              plugin. If the machine no longer exists, delete the Node.";
         SpeakerNotReady: Error, "The node's speaker is not reporting. It is starting, has exited, or cannot reach the \
              API server.",
-            "Check the pod of the DaemonSet `ironlb-speaker` on the node and its log, and that the node is running and \
-             can reach the API server. If the node should have no speaker, run `kubectl delete speaker NODE`.",
+            "Check the node's `ironlb-speaker` pod and its logs. Verify that the node is running and can reach the API \
+             server. If the node should not run a speaker, run `kubectl delete speaker NODE`.",
             "troubleshooting.md#speakers";
         ApiServerUnreachable: Error, "A speaker cannot reach the API server, so it serves its addresses from cached \
              objects.",
@@ -138,10 +138,10 @@ reasons! {
              the address of their first interface.",
             "troubleshooting.md#nodes-share-one-internalip";
         NodeNotSelected: Error, "The `nodeSelector` of the Eip, or the exclude label with \
-             `speaker.excludeLabel: strict`, rules out the node.",
+             `speaker.excludeLabel: strict`, excludes the node.",
             "Correct `spec.nodeSelector` of the Eip, or the labels of a node.";
-        NodeExcluded: Warning, "The node announces nothing, or only what no other node can. This includes Services \
-             with `externalTrafficPolicy: Local`.",
+        NodeExcluded: Warning, "The node announces no addresses, or only those that no other node can announce. This \
+            includes Services with `externalTrafficPolicy: Local`.",
             "If the node should announce, change its labels or the chart values listed in the message.";
         NodeDrained: Warning, "The node is drained, so it hands over each address that another node can announce.",
             "After the maintenance, remove the annotation `ironlb.io/drain` or the taint from the Node.";
@@ -287,7 +287,7 @@ reasons! {
         ServedAsLayer2: Info, "The Eip has the protocol `vip`, which ironlb serves as Layer 2.", "";
     }
     "The address of a Service" {
-        Assigned: Info, "The Service has its address.", "";
+        Assigned: Info, "An address is assigned to the Service.", "";
         Released: Info, "The Service no longer has the address. Only Events have this reason.", "";
         Shared: Info, "The Service shares its address with another Service.", "";
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, \
@@ -298,12 +298,12 @@ reasons! {
             "Correct the class or the annotation as described in the message, or set the chart value \
              `serviceSelection: all`.",
             "concepts.md#which-services-ironlb-serves";
-        ServiceIgnored: Warning, "ironlb does not serve the Service, and no other load balancer seems to.",
+        ServiceIgnored: Warning, "Neither ironlb nor any other load balancer appears to serve the Service.",
             "If ironlb should serve it, follow the instructions in the message. Otherwise check the load balancer that \
              should serve it.",
             "concepts.md#which-services-ironlb-serves";
         DeletionBlocked: Warning, "The Service is being deleted, and is waiting for a finalizer. ironlb does not set \
-             finalizers.",
+            finalizers on Services.",
             "Check the controller that set the finalizer. If that controller is gone, run the command in the message.";
         NoLongerSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is \
              misspelled. It keeps its address, but similar new Services get none.",

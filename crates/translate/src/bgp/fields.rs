@@ -131,7 +131,7 @@ fn report_ignored_in_transport(transport: &Transport, problems: &mut Problems) {
 
 /// Reports the fields of an enabled `gracefulRestart` that have no effect.
 pub(super) fn report_ignored_in_graceful_restart(field: &str, given: &api::GracefulRestart, problems: &mut Problems) {
-    const A_STATE: &str = "it is a state, not a setting";
+    const A_STATE: &str = "it is a read-only status field";
     for (name, is_set, why) in [
         (
             "deferralTime",

@@ -7,7 +7,7 @@ use super::samples;
 
 const ROUTER_ID: Expect = Expect::Reject {
     field: "spec.routerId",
-    message: "invalid router id: spec.routerId must be an IPv4 address (192.0.2.1), or empty for each node's own address",
+    message: "invalid router ID: spec.routerId must be an IPv4 address such as 192.0.2.1, or empty to use each node's own address",
 };
 const NEIGHBOR: Expect = Expect::Reject {
     field: "spec.conf.neighborAddress",
