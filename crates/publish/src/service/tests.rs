@@ -163,7 +163,7 @@ fn one_patch_writes_everything() {
     assert!(patch.remove_finalizer);
     assert_eq!(patch.conditions.len(), 3);
     assert_eq!(events[0], "Normal Assigned: assigned address 10.0.0.1");
-    assert!(events[1].starts_with("Warning SpeakerNotReady: no speaker reports"), "{events:?}");
+    assert!(events[1].starts_with("Warning SpeakerNotReady: no speaker is reporting"), "{events:?}");
     assert_eq!(patch_of(&snapshot(&[pool()], &[after(&fresh)])), None);
 }
 
