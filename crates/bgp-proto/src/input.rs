@@ -97,6 +97,17 @@ pub struct Down {
     pub retry_at: Option<Timestamp>,
 }
 
+impl Down {
+    /// The NOTIFICATION that ended the connection, from either side.
+    #[must_use]
+    pub fn notification(&self) -> Option<&Notification> {
+        match &self.reason {
+            DownReason::NotificationReceived(received) => Some(received),
+            _ => self.sent.as_ref(),
+        }
+    }
+}
+
 /// Something that happened and that operators may want to see in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {

@@ -128,7 +128,12 @@ impl Report {
             self.status.last_end = Some(down.clone());
             self.status.last_end_at = Some(now());
         }
-        self.status.last_down = Some(down.clone());
+        // For minutes after an error, BIRD closes each connection without a message. The cause must stay visible.
+        let is_silent_close = !down.was_up && down.reason == DownReason::ConnectionClosed;
+        let keeps_cause = is_silent_close && self.status.last_down.as_ref().is_some_and(is_rejected_open);
+        if !keeps_cause {
+            self.status.last_down = Some(down.clone());
+        }
         self.status.last_down_at = Some(now());
         if down.was_up {
             self.status.negotiated = None;
@@ -208,7 +213,8 @@ impl Report {
         match error {
             Some(error) => self.set_trouble(&format_args!("the connection to the peer was lost: {error}")),
             None => self.set_trouble(
-                &"the peer accepted the connection and closed it; check that the router has this node as a neighbor",
+                &"the peer accepted the connection and closed it; check that the router has this node as a neighbor, \
+                  and is not backing off after an error",
             ),
         }
     }
@@ -294,6 +300,11 @@ impl Report {
     }
 }
 
+/// True if one side has rejected the OPEN of the other, for example because of its AS number.
+fn is_rejected_open(down: &Down) -> bool {
+    down.notification().is_some_and(|notification| notification.code == error::OPEN)
+}
+
 /// True if the session ended only because of a connection collision: the peer kept the other connection, and nothing
 /// failed.
 fn is_collision(reason: &DownReason) -> bool {
@@ -310,7 +321,25 @@ fn is_collision(reason: &DownReason) -> bool {
 mod tests {
     use std::io::{Error, ErrorKind};
 
+    use ironlb_bgp_proto::codec::Notification;
+    use ironlb_bgp_proto::codec::iana::open;
+
     use super::*;
+
+    #[test]
+    fn closed_connections_do_not_hide_a_rejected_open() {
+        let mut report = Report::new("r".into(), Arc::new(SharedStatus::new()));
+        let bad_as = DownReason::NotificationReceived(Notification::new(error::OPEN, open::BAD_PEER_AS, Vec::new()));
+        let closed = DownReason::ConnectionClosed;
+        for (name, reason, was_up, shown) in [
+            ("the router rejects the OPEN", &bad_as, false, &bad_as),
+            ("it closes the next connection", &closed, false, &bad_as),
+            ("a later session ends", &closed, true, &closed),
+        ] {
+            report.on_down(&Down { reason: reason.clone(), sent: None, was_up, retry_at: None });
+            assert_eq!(report.status.last_down.as_ref().map(|down| &down.reason), Some(shown), "{name}");
+        }
+    }
 
     #[test]
     fn timeout_does_not_replace_a_recent_unreachable_error() {

@@ -226,12 +226,10 @@ fn with_driver_status(idle: SpeakerSession, status: &SessionStatus, boot_time: D
 
 /// The NOTIFICATION of either side says what was wrong (RFC 4271 section 6).
 fn kind_of_end(down: &Down) -> SessionError {
-    let notification = match &down.reason {
-        DownReason::HoldTimerExpired | DownReason::SendHoldTimerExpired => return SessionError::HoldTimerExpired,
-        DownReason::NotificationReceived(received) => Some(received),
-        _ => down.sent.as_ref(),
-    };
-    match notification.map(|notification| (notification.code, notification.subcode)) {
+    if matches!(down.reason, DownReason::HoldTimerExpired | DownReason::SendHoldTimerExpired) {
+        return SessionError::HoldTimerExpired;
+    }
+    match down.notification().map(|notification| (notification.code, notification.subcode)) {
         Some((error::OPEN, open::BAD_PEER_AS)) => SessionError::BadPeerAs,
         Some((error::OPEN, open::BAD_IDENTIFIER)) => SessionError::BadRouterId,
         Some((error::HOLD_TIMER | error::SEND_HOLD_TIMER, _)) => SessionError::HoldTimerExpired,
