@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use ironlb_api::names::{annotation, condition, finalizer, label, manager};
 use ironlb_model::well_known::LOAD_BALANCER_CLASS;
 use ironlb_model::{
-    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, ObjectRef, OptIn, Port, Prefix, Service,
-    ServiceId, TrafficPolicy, Transport,
+    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, IssueReason, ObjectRef, OptIn, Port, Prefix,
+    Service, ServiceId, TrafficPolicy, Transport,
 };
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
@@ -111,7 +111,7 @@ fn wanted_protocol(meta: &ObjectMeta, problems: &mut Problems) -> Option<Announc
         "vip" => Some(Announcement::Vip),
         other => {
             let message = format!("ignoring invalid protocol {}: expected bgp, layer2 or vip", quoted(other));
-            problems.report_invalid(&metadata::annotation_path(annotation::PROTOCOL), message);
+            problems.add(&metadata::annotation_path(annotation::PROTOCOL), IssueReason::Ignored, message);
             None
         }
     }
@@ -138,7 +138,7 @@ fn is_always_announced(meta: &ObjectMeta, problems: &mut Problems) -> bool {
     let is_always = value.eq_ignore_ascii_case("Always");
     if !is_always && !value.is_empty() {
         let message = format!("ignoring invalid value {}: set it to Always, or remove the annotation", quoted(value));
-        problems.report_invalid(&metadata::annotation_path(annotation::ANNOUNCE), message);
+        problems.add(&metadata::annotation_path(annotation::ANNOUNCE), IssueReason::Ignored, message);
     }
     is_always
 }

@@ -1,4 +1,4 @@
-//! Events for the mistakes in a Service that no condition shows: an unknown annotation, or a failed attempt to opt in.
+//! Events for the mistakes in a Service that no condition shows: an ignored annotation, or a failed attempt to opt in.
 //!
 //! An Event expires, so it is repeated.
 
@@ -137,15 +137,20 @@ mod tests {
     }
 
     #[test]
-    fn unknown_annotation_gets_one_event_if_ironlb_serves_the_service() {
-        let metadata = serde_json::json!({"namespace": "n", "name": "s", "annotations": {"ironlb.io/pool": "a"}});
-        let object = serde_json::from_value(serde_json::json!({"metadata": metadata})).unwrap();
-        for (name, service, count) in [("ours", service("n/s"), 1), ("not ours", plain("n/s"), 0)] {
+    fn ignored_annotation_gets_one_event_if_ironlb_serves_the_service() {
+        for (name, annotation, service, count) in [
+            ("unknown name", "ironlb.io/pool", service("n/s"), 1),
+            ("invalid value", "ironlb.io/announce", service("n/s"), 1),
+            ("invalid protocol", "protocol.openelb.kubesphere.io/v1alpha1", service("n/s"), 1),
+            ("not ours", "ironlb.io/pool", plain("n/s"), 0),
+        ] {
+            let metadata = serde_json::json!({"namespace": "n", "name": "s", "annotations": {annotation: "a"}});
+            let object = serde_json::from_value(serde_json::json!({"metadata": metadata})).unwrap();
             let mut now = snapshot(&[eip("a", "10.0.0.1")], &[service]);
             now.issues = ironlb_translate::service(&object).1;
+
             let actions = settle(&mut now, &mut memory(), seconds(0)).into_iter().flat_map(|step| step.actions);
-            let events =
-                actions.filter(|one| matches!(&one.action, Action::Emit(e) if e.message.contains("ironlb.io/pool")));
+            let events = actions.filter(|one| matches!(&one.action, Action::Emit(e) if e.message.contains(annotation)));
             assert_eq!(events.count(), count, "{name}");
         }
     }
