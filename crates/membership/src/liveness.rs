@@ -204,6 +204,11 @@ impl Liveness {
         self.watch.is_some_and(|watch| watch.probes.was_repeated())
     }
 
+    /// True if the hellos are late, and the kernel has answered none of a whole series of probes.
+    pub(crate) fn is_unreachable(&self, now: Duration) -> bool {
+        !self.has_kernel && self.watch.is_some_and(|watch| watch.probes.is_complete(now))
+    }
+
     pub(crate) fn witnesses(&self) -> usize {
         self.reports.len() + usize::from(self.is_reported())
     }

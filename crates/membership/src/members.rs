@@ -53,15 +53,17 @@ struct BeforeHello {
     news: u64,
     was_gone: bool,
     was_reported: bool,
+    was_unreachable: bool,
     had_lost_frames: bool,
 }
 
 impl BeforeHello {
-    fn of(member: &Member) -> Self {
+    fn of(member: &Member, awake: Duration) -> Self {
         Self {
             news: member.news,
             was_gone: member.is_gone,
             was_reported: member.liveness.is_reported(),
+            was_unreachable: member.liveness.is_unreachable(awake),
             had_lost_frames: member.liveness.has_lost_frames(),
         }
     }
@@ -124,13 +126,13 @@ impl Members {
         was_starting && !self.is_starting()
     }
 
-    /// Takes a hello without its remarks. Returns what changed, and a notice if the speaker came or left.
+    /// Takes a hello without its remarks. Returns what changed, and a notice if the speaker came, returned or left.
     pub(crate) fn hear(&mut self, id: MemberId, hello: &Hello, own_sequence: u64) -> (Heard, Option<Notice>) {
         if !self.make_room(id, &hello.node) {
             return (Heard::Nothing, None);
         }
         let member = self.all.entry(id).or_insert_with(|| Member::new(hello, self.started));
-        let before = BeforeHello::of(member);
+        let before = BeforeHello::of(member, self.awake);
         let other_claims = self.claims.saturating_sub(member.table.len());
 
         let receiver = Receiver {
@@ -155,7 +157,7 @@ impl Members {
         (heard, self.update_circle(id, hello, before))
     }
 
-    /// Updates the watchers and the remarks after a new hello. Returns a notice if the speaker came or left.
+    /// Updates the watchers and the remarks after a new hello. Returns a notice if the speaker came, returned or left.
     fn update_circle(&mut self, id: MemberId, hello: &Hello, before: BeforeHello) -> Option<Notice> {
         let member = self.all.get(&id)?;
         if member.is_gone {
@@ -180,7 +182,11 @@ impl Members {
         if has_missed_report || was_sender_away {
             self.circle.add_change(member.remark(RemarkKind::Returned), self.awake);
         }
-        before.was_gone.then(|| Notice::Joined { node: hello.node.clone() })
+
+        if before.was_gone {
+            return Some(Notice::Joined { node: hello.node.clone() });
+        }
+        before.was_unreachable.then(|| Notice::Interrupted { node: hello.node.clone() })
     }
 
     /// Forgets dead speakers if a limit is reached. Returns true if this speaker can be stored.

@@ -58,6 +58,11 @@ pub enum Notice {
         /// The time since its last hello.
         silent: Duration,
     },
+    /// A node is alive, although its hellos were late and its kernel answered no probe. Some link drops frames.
+    Interrupted {
+        /// Its node.
+        node: NodeName,
+    },
     /// This node owns a vip.
     Gained {
         /// The vip.
@@ -93,6 +98,7 @@ impl Notice {
             Self::Joined { .. } => "Joined",
             Self::Left { .. } => "Left",
             Self::Gone { .. } => "Gone",
+            Self::Interrupted { .. } => "Interrupted",
             Self::Gained { .. } => "Gained",
             Self::Yielded { .. } => "Yielded",
             Self::Late { .. } => "Late",

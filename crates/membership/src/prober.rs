@@ -114,6 +114,11 @@ impl KernelProbes {
         self.series.next_at
     }
 
+    /// True if the wait after the last probe of the series has ended.
+    pub(crate) fn is_complete(self, now: Duration) -> bool {
+        self.series.sent >= PROBES && now >= self.series.next_at
+    }
+
     pub(crate) fn was_repeated(self) -> bool {
         self.was_repeated
     }

@@ -1,6 +1,6 @@
 //! Which speakers this one loses again and again, as on a cable that drops some frames. Pure.
 //!
-//! Each loss can move addresses. Between two losses all reports look healthy.
+//! A short loss moves no address, so all other reports look healthy while clients lose packets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -250,7 +250,7 @@ impl Loop {
         log_notice(interface, &notice);
 
         match notice {
-            Notice::Gone { node, .. } => _ = self.context.lost.send(node),
+            Notice::Gone { node, .. } | Notice::Interrupted { node } => _ = self.context.lost.send(node),
             // Not a failover. A withdrawn vip is unused for a while on purpose, see `CHANGE_ARRIVES` in `membership`.
             Notice::Gained { cause: ClaimCause::New | ClaimCause::Withdrawn(_), .. } => {}
             Notice::Gained { vip, free_since, .. } => _ = self.taken_over.insert(vip, free_since),
@@ -304,6 +304,12 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
             warn!(
                 { fields::NODE } = %node, { fields::IFACE } = %interface, ?silent,
                 "a node stopped sending hellos; other nodes take over its vips"
+            );
+        }
+        Notice::Interrupted { node } => {
+            warn!(
+                { fields::NODE } = %node, { fields::IFACE } = %interface,
+                "a node was briefly unreachable; its link or this node's link may be dropping frames"
             );
         }
         Notice::Gained { vip, epoch, cause, .. } => {

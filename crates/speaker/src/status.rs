@@ -262,7 +262,7 @@ fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition
     let named: Vec<&str> = nodes.iter().take(3).map(NodeName::as_str).collect();
     let more = if nodes.len() > named.len() { " and others" } else { "" };
     let message = format!(
-        "hellos from {}{more} were interrupted at least three times in five minutes, so addresses keep moving",
+        "hellos from {}{more} were interrupted at least three times in five minutes, so clients may lose packets",
         named.join(", ")
     );
     problem(Reason::UnstableHellos, message, since)

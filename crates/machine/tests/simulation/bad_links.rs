@@ -190,3 +190,21 @@ fn lost_parts_of_long_tables_are_requested() {
         assert!(cluster.owners().values().flatten().any(|node| *node == crate::site::node_name(first)));
     }
 }
+
+/// Three interruptions in five minutes give a Speaker the condition `UnstableHellos`.
+#[test]
+fn only_a_link_with_much_loss_is_reported() {
+    let bad = crate::site::node_name(0);
+    for (per_mille, is_reported) in [(20, false), (300, true), (600, true)] {
+        for nodes in [3, 10] {
+            let mut cluster = started_with(nodes, 6, 1, Bug::None);
+            cluster.network.bad_link = Some((0, per_mille));
+            cluster.run(300_000);
+
+            let found = &cluster.watcher.interruptions;
+            let context = format!("{nodes} nodes, {per_mille} of 1000 frames lost: {found:?}");
+            assert_eq!(found.iter().any(|((_, lost), count)| *lost == bad && *count >= 3), is_reported, "{context}");
+            assert!(found.keys().all(|(watcher, lost)| *watcher == bad || *lost == bad), "{context}");
+        }
+    }
+}

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Boot, ConnectionDraining, ExcludeLabel, PathChecks};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Pace, Speaker};
-use ironlb_membership::{Config, Hello, Keys, RemarkKind, Timing};
+use ironlb_membership::{Config, Hello, Keys, Notice, RemarkKind, Timing};
 use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
 
 pub(crate) use self::faults::Fault;
@@ -616,6 +616,9 @@ impl Cluster {
                     self.node_mut(node).kept.0 = HandOver::default();
                 }
                 self.end(pid);
+            }
+            Output::Event(ironlb_machine::Event::Lan(_, Notice::Interrupted { node: other })) => {
+                *self.watcher.interruptions.entry((site::node_name(node), other)).or_default() += 1;
             }
             Output::Ready | Output::Event(_) => {}
         }

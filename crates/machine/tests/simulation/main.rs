@@ -360,6 +360,9 @@ fn starved(seed: u64, bug: Bug) -> Verdict {
             return fail(&cluster, "the self-test blames a slow owner");
         }
     }
+    if !cluster.watcher.interruptions.is_empty() {
+        return fail(&cluster, "a slow speaker counts as a bad link");
+    }
     Ok(())
 }
 

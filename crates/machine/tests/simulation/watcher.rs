@@ -31,6 +31,8 @@ pub(crate) struct Watcher {
     pub(crate) gaps: Vec<Stretch>,
     /// Each time a vip was answered by another node than the one before: when, and which.
     pub(crate) moves: Vec<(u64, IpAddr, NodeName)>,
+    /// How often the first node has found the second one briefly unreachable.
+    pub(crate) interruptions: BTreeMap<(NodeName, NodeName), usize>,
 }
 
 fn millis(from: Timestamp, to: Timestamp) -> f64 {

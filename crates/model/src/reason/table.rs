@@ -190,7 +190,8 @@ reasons! {
              1021.";
         UnstableHellos: Error, "Speakers keep losing contact with each other, probably because a link drops frames.",
             "Find the node that all reports have in common. Annotate it with `ironlb.io/drain=true`, and check its \
-             cable, interface and switch port.";
+             cable, interface and switch port. If there is no such node, check that the LAN passes unicast frames \
+             between the nodes.";
         MissingHelloKey: Error, "The speaker has no key for its hellos, so Layer 2 failover is slow.",
             "Check the logs of the controller, which creates the Secret `ironlb-hello-key`. Delete this Secret if it \
              is invalid.",
