@@ -35,13 +35,13 @@ spec:
                 description: The sessions and routes of the node.
                 properties:
                   advertised:
-                    description: The first 1000 vips that the node advertises.
+                    description: The first 1000 addresses that the node advertises.
                     items:
                       type: string
                     maxItems: 1000
                     type: array
                   advertisedCount:
-                    description: The number of vips that the node advertises in an established session.
+                    description: The number of addresses that the node advertises in an established session.
                     format: int64
                     type: integer
                   as:
@@ -52,7 +52,7 @@ spec:
                     type: integer
                   booting:
                     description: |-
-                      True if the node has just booted. It then advertises only the vips that its routers do not have from other
+                      True if the node has just booted. It then advertises only the addresses that its routers do not have from other
                       nodes.
                     type: boolean
                   established:
@@ -298,9 +298,9 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               conflicts:
-                description: The vips that another host also uses.
+                description: The addresses that another host also uses.
                 items:
-                  description: A vip that another host also uses.
+                  description: An address that another host also uses.
                   properties:
                     lastSeen:
                       description: When the other host was last seen.
@@ -386,7 +386,7 @@ spec:
                       type: array
                     hellos:
                       description: >-
-                        The other speakers on this LAN. Absent if no vip can be announced on this
+                        The other speakers on this LAN. Absent if no address can be announced on this
                         interface.
                       properties:
                         heardCount:
@@ -449,35 +449,35 @@ spec:
                   owners.
                 type: boolean
               layer2:
-                description: The Service addresses (vips) that the node answers for in Layer 2.
+                description: The Service addresses that the node answers for in Layer 2.
                 properties:
                   draining:
                     description: |-
-                      The first 1000 other vips that the node has owned recently. Other nodes forward packets of open connections to
-                      it.
+                      The first 1000 other addresses that the node has owned recently. Other nodes forward packets of open connections
+                      to it.
                     items:
                       type: string
                     maxItems: 1000
                     type: array
                   owned:
-                    description: The first 1000 vips that the node owns.
+                    description: The first 1000 addresses that the node owns.
                     items:
-                      description: A vip this node owns.
+                      description: An address that this node owns.
                       properties:
                         cause:
                           description: Why the node became the owner, such as the failure of another node.
                           type: string
                         epoch:
                           description: >-
-                            Increases by one each time the vip moves. Of two owners on one LAN, the one
+                            Increases by one each time the address moves. Of two owners on one LAN, the one
                             with the higher epoch is newer.
                           format: int64
                           type: integer
                         interface:
-                          description: The network interface that answers for the vip.
+                          description: The network interface that answers for the address.
                           type: string
                         service:
-                          description: A Service that uses the vip, as `namespace/name`.
+                          description: A Service that uses the address, as `namespace/name`.
                           type: string
                         since:
                           description: When the node became the owner.
@@ -492,7 +492,7 @@ spec:
                     maxItems: 1000
                     type: array
                   ownedCount:
-                    description: The number of vips that the node owns.
+                    description: The number of addresses that the node owns.
                     format: int64
                     type: integer
                 type: object
@@ -538,11 +538,11 @@ spec:
                 description: The ironlb version that the speaker runs.
                 type: string
               withheld:
-                description: >-
-                  Up to 100 vips that the node could announce but does not, with the reason. Each
-                  namespace gets an equal share.
+                description: |-
+                  Up to 100 addresses that the node could announce but does not, with the reason. Each namespace gets an equal
+                  share.
                 items:
-                  description: A vip this node could announce but does not.
+                  description: An address that this node could announce but does not.
                   properties:
                     message:
                       description: A human-readable explanation of the reason.
@@ -559,7 +559,7 @@ spec:
                 maxItems: 100
                 type: array
               withheldCount:
-                description: The number of vips that the node could announce but does not.
+                description: The number of addresses that the node could announce but does not.
                 format: int64
                 type: integer
             type: object

@@ -196,8 +196,10 @@ spec:
                 properties:
                   conflictDetection:
                     description: |-
-                      What happens if another host uses an address. With `Enforce`, no further Service gets the address. With `Warn`,
-                      ironlb only reports the conflict. With `Disabled`, ironlb does not report it. Default: `Enforce`.
+                      What happens if another host uses an address. With `Enforce`, no new Service gets the address, and a node
+                      probes each new address first. If that probe finds a conflict, the Service gets another address; a requested
+                      address stays assigned but is not announced. With `Warn`, ironlb only reports the conflict. With `Disabled`,
+                      ironlb ignores it. Default: `Enforce`.
                     enum:
                     - Enforce
                     - Warn
@@ -828,8 +830,10 @@ spec:
                 properties:
                   conflictDetection:
                     description: |-
-                      What happens if another host uses an address. With `Enforce`, no further Service gets the address. With `Warn`,
-                      ironlb only reports the conflict. With `Disabled`, ironlb does not report it. Default: `Enforce`.
+                      What happens if another host uses an address. With `Enforce`, no new Service gets the address, and a node
+                      probes each new address first. If that probe finds a conflict, the Service gets another address; a requested
+                      address stays assigned but is not announced. With `Warn`, ironlb only reports the conflict. With `Disabled`,
+                      ironlb ignores it. Default: `Enforce`.
                     enum:
                     - Enforce
                     - Warn

@@ -164,7 +164,8 @@ impl fmt::Display for WithholdCause {
                  address for the Service"
             ),
             Self::BgpNotConfigured => f.write_str(
-                "there is no BgpConf named default with an AS number for this node; create one with spec.as",
+                "the Eip uses BGP, but no BgpConf named default gives this node an AS number; create one with spec.as \
+                 or, for Layer 2, set spec.protocol: layer2 in the Eip",
             ),
             Self::PolicyUnreadable { config_map } => write!(
                 f,

@@ -159,8 +159,10 @@ pub struct EipLayer2 {
     /// preference. An address returns to a preferred node only with `ironlb rebalance`. Default: all nodes are equal.
     #[schemars(length(max = 64))]
     pub preferred_node_selectors: Option<Vec<LabelSelector>>,
-    /// What happens if another host uses an address. With `Enforce`, no further Service gets the address. With `Warn`,
-    /// ironlb only reports the conflict. With `Disabled`, ironlb does not report it. Default: `Enforce`.
+    /// What happens if another host uses an address. With `Enforce`, no new Service gets the address, and a node
+    /// probes each new address first. If that probe finds a conflict, the Service gets another address; a requested
+    /// address stays assigned but is not announced. With `Warn`, ironlb only reports the conflict. With `Disabled`,
+    /// ironlb ignores it. Default: `Enforce`.
     #[schemars(extend("enum" = ["Enforce", "Warn", "Disabled"]))]
     pub conflict_detection: Option<String>,
 }

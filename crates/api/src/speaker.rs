@@ -111,18 +111,19 @@ pub struct SpeakerStatus {
     /// The ID of the newest key with which this speaker authenticates its hellos. The ID is not secret.
     #[schemars(length(max = 16))]
     pub key_id: Option<String>,
-    /// The Service addresses (vips) that the node answers for in Layer 2.
+    /// The Service addresses that the node answers for in Layer 2.
     pub layer2: Option<SpeakerLayer2>,
     /// The sessions and routes of the node.
     pub bgp: Option<SpeakerBgp>,
     /// Connection draining: nodes forward packets to the node that has their connection.
     pub forwarding: Option<SpeakerForwarding>,
-    /// The number of vips that the node could announce but does not.
+    /// The number of addresses that the node could announce but does not.
     pub withheld_count: Option<i64>,
-    /// Up to 100 vips that the node could announce but does not, with the reason. Each namespace gets an equal share.
+    /// Up to 100 addresses that the node could announce but does not, with the reason. Each namespace gets an equal
+    /// share.
     #[schemars(extend("maxItems" = MAX_WITHHELD))]
     pub withheld: Option<Vec<WithheldVip>>,
-    /// The vips that another host also uses.
+    /// The addresses that another host also uses.
     #[schemars(extend("maxItems" = MAX_CONFLICTS))]
     pub conflicts: Option<Vec<VipConflict>>,
     /// Why the node is drained. Absent if it is not drained.
@@ -223,7 +224,7 @@ pub struct SpeakerInterface {
     /// The addresses of the interface with their prefix length, such as `192.0.2.1/24`.
     #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
-    /// The other speakers on this LAN. Absent if no vip can be announced on this interface.
+    /// The other speakers on this LAN. Absent if no address can be announced on this interface.
     pub hellos: Option<SpeakerHellos>,
 }
 
@@ -249,13 +250,13 @@ pub struct SpeakerHellos {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerLayer2 {
-    /// The number of vips that the node owns.
+    /// The number of addresses that the node owns.
     pub owned_count: Option<i64>,
-    /// The first 1000 vips that the node owns.
+    /// The first 1000 addresses that the node owns.
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub owned: Option<Vec<OwnedVip>>,
-    /// The first 1000 other vips that the node has owned recently. Other nodes forward packets of open connections to
-    /// it.
+    /// The first 1000 other addresses that the node has owned recently. Other nodes forward packets of open connections
+    /// to it.
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub draining: Option<Vec<String>>,
 }
@@ -299,18 +300,18 @@ pub struct UnusableGateway {
     pub message: String,
 }
 
-/// A vip this node owns.
+/// An address that this node owns.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OwnedVip {
     /// The address.
     pub vip: String,
-    /// The network interface that answers for the vip.
+    /// The network interface that answers for the address.
     pub interface: Option<String>,
-    /// A Service that uses the vip, as `namespace/name`.
+    /// A Service that uses the address, as `namespace/name`.
     pub service: Option<String>,
-    /// Increases by one each time the vip moves. Of two owners on one LAN, the one with the higher epoch is newer.
+    /// Increases by one each time the address moves. Of two owners on one LAN, the one with the higher epoch is newer.
     pub epoch: Option<i64>,
     /// When the node became the owner.
     pub since: Option<Time>,
@@ -330,15 +331,15 @@ pub struct SpeakerBgp {
     pub router_id: Option<String>,
     /// Why the node has no sessions.
     pub message: Option<String>,
-    /// True if the node has just booted. It then advertises only the vips that its routers do not have from other
+    /// True if the node has just booted. It then advertises only the addresses that its routers do not have from other
     /// nodes.
     pub booting: Option<bool>,
     /// The addresses on which the speaker accepts connections from routers.
     #[schemars(extend("maxItems" = MAX_LISTENERS))]
     pub listeners: Option<Vec<SpeakerListener>>,
-    /// The number of vips that the node advertises in an established session.
+    /// The number of addresses that the node advertises in an established session.
     pub advertised_count: Option<i64>,
-    /// The first 1000 vips that the node advertises.
+    /// The first 1000 addresses that the node advertises.
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub advertised: Option<Vec<String>>,
     /// The first 100 aggregates for which the node lacks a discard route. Packets for their unused addresses loop
@@ -456,7 +457,7 @@ pub struct SpeakerBfd {
     pub message: Option<String>,
 }
 
-/// A vip this node could announce but does not.
+/// An address that this node could announce but does not.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -469,7 +470,7 @@ pub struct WithheldVip {
     pub message: Option<String>,
 }
 
-/// A vip that another host also uses.
+/// An address that another host also uses.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

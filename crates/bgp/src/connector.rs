@@ -21,7 +21,7 @@ pub(crate) enum ConnectError {
     Neighbor(#[from] NeighborError),
     #[error("no router found on {0}")]
     NoRouter(String),
-    #[error("cannot connect from {0}: {1}")]
+    #[error("cannot connect from {0}: {1}; check that this node has the BgpPeer's source address")]
     Source(IpAddr, io::Error),
     #[error("cannot enable TCP MD5: {0}")]
     Signature(io::Error),

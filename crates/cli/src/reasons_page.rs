@@ -14,7 +14,7 @@ Conditions, Events, metrics, `ironlb doctor`, `status` and `explain` use the sam
 The message beside it names the objects and the fields. [Troubleshooting](troubleshooting.md) starts from what you see.
 
 An **error** means that something does not work. A **warning** may be intended, and has a cost. **Unknown** means that `doctor` could not check
-something. **Info** is no problem.
+something. **Info** needs no action.
 ";
 
 fn page() -> String {

@@ -366,7 +366,7 @@ impl<'a> Announcers<'a> {
         let reported = most_frequent(&reports);
         let is_certain = !self.current.is_empty() && (reported.is_some() || self.truncated_node.is_none());
         if is_certain && let Some((reason, cause)) = self.causes.find_cause(vip, protocol, reported) {
-            return found(ConditionStatus::False, reason, format!("no node announces it ({cause})"));
+            return found(ConditionStatus::False, reason, format!("no node announces the address ({cause})"));
         }
         match reported {
             Some(name) => self.finding_from_reports(vip, name, &reports),
@@ -385,7 +385,8 @@ impl<'a> Announcers<'a> {
         }
 
         let message = format!(
-            "no node announces it: externalTrafficPolicy is Local, and no node with a BGP session has an endpoint ({})",
+            "no node announces the address: externalTrafficPolicy is Local, and no node with a BGP session has an \
+             endpoint ({})",
             joined(reports.iter().take(MAX_NAMED).map(Withholding::text), "; ")
         );
         Some(found(ConditionStatus::False, Reason::NoLocalEndpoint, message))
@@ -404,7 +405,7 @@ impl<'a> Announcers<'a> {
 
     /// Quotes the nodes that report the reason with this name.
     fn finding_from_reports(&self, vip: &Vip, name: &'a str, reports: &[Withholding<'_>]) -> VipFinding<'a> {
-        let mut message = format!("no node announces it ({})", quote_reports(reports, name));
+        let mut message = format!("no node announces the address ({})", quote_reports(reports, name));
         let reason = self.reason_for_tenant(vip, Reason::named(name));
         if reason == Reason::NoLocalEndpoint {
             // The controller does not know the endpoints.

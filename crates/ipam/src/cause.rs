@@ -327,7 +327,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestUnreadable { text } => write!(
                 f,
-                "the requested address {text:?} is not an IP address; expected one address, or one of each family \
+                "invalid address request {text:?}: expected one IP address, or one of each family \
                  separated by a comma"
             ),
             Self::RequestWrongFamily { address } => write!(

@@ -135,7 +135,7 @@ pub(crate) async fn follow(
         if let Err(error) = &outcome {
             warn!(
                 %error, retry = ?RETRY,
-                "cannot join all multicast groups; clients behind some switches cannot reach IPv6 vips"
+                "cannot join all multicast groups; clients behind some switches cannot reach the IPv6 Service addresses"
             );
         }
 

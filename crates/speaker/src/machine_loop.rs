@@ -263,8 +263,8 @@ impl Loop {
             Event::Lan(interface, notice) => self.report_notice(&interface, notice),
             Event::Conflict(interface, vip, mac) => warn!(
                 { fields::VIP } = %vip, { fields::MAC } = %mac, { fields::IFACE } = %interface,
-                "a host outside the cluster uses this vip; find the host by its MAC address, or run ironlb doctor to \
-                 see how to give the Service another address"
+                "a host outside the cluster uses this address; find the host by its MAC address, or run ironlb doctor \
+                 to see how to give the Service another address"
             ),
             Event::Carrier(interface, Carrier::Lost) => warn!(
                 { fields::IFACE } = %interface,
@@ -303,7 +303,7 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
         Notice::Gone { node, silent } => {
             warn!(
                 { fields::NODE } = %node, { fields::IFACE } = %interface, ?silent,
-                "a node stopped sending hellos; other nodes take over its vips"
+                "a node stopped sending hellos; other nodes take over its addresses"
             );
         }
         Notice::Interrupted { node } => {
@@ -315,13 +315,13 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
         Notice::Gained { vip, epoch, cause, .. } => {
             info!(
                 { fields::VIP } = %vip, { fields::IFACE } = %interface, epoch = epoch.0, %cause,
-                "this node owns the vip"
+                "this node owns the address"
             );
         }
         Notice::Yielded { vip, to, epoch } => {
             info!(
                 { fields::VIP } = %vip, { fields::IFACE } = %interface, to = %to, epoch = epoch.0,
-                "another node owns the vip"
+                "another node owns the address"
             );
         }
         Notice::Late { silent } => {

@@ -204,7 +204,9 @@ impl Worker {
 
         let was_booting = self.decision.as_ref().is_some_and(|last| last.report.shared.bgp.booting);
         match (was_booting, step.announcements.bgp.is_booting) {
-            (false, true) => info!("this node has just booted; it advertises only vips that no other node advertises"),
+            (false, true) => {
+                info!("this node has just booted; it advertises only addresses that no other node advertises")
+            }
             (true, false) => info!("the boot delay has ended"),
             _ => {}
         }
@@ -255,7 +257,8 @@ impl Worker {
         if let Some(KernelAnswers { bound_to, on }) = &found {
             warn!(
                 { fields::IFACE } = %on, bound_to = %bound_to,
-                "this node's kernel answers ARP requests for vips; set ipvs.strictARP in the kube-proxy configuration"
+                "this node's kernel answers ARP requests for Service addresses; set ipvs.strictARP in the kube-proxy \
+                 configuration"
             );
         }
         self.kernel_answers = found.map(|found| (found, clock::wall_time()));

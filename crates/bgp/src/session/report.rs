@@ -74,8 +74,8 @@ impl Report {
     }
 
     pub(super) fn on_state_change(&mut self, from: State, to: State) {
-        // While a peer is not reachable, ironlb retries every few seconds. The first error is logged by `set_trouble`, so
-        // these changes need no log line.
+        // While a peer is not reachable, ironlb retries every few seconds. The first error is logged by `set_trouble`,
+        // so these changes need no log line.
         if from.max(to) < State::OpenSent {
             debug!(peer = &*self.name, state = to.category(), from = from.category(), "session state changed");
         } else {

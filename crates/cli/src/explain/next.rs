@@ -2,8 +2,8 @@
 
 use ironlb_api::names::annotation;
 use ironlb_ipam::NotOurs;
-use ironlb_model::ConditionStatus;
 use ironlb_model::well_known::condition::ANNOUNCED;
+use ironlb_model::{ConditionStatus, Reason};
 
 use crate::explain::{Page, words};
 
@@ -27,6 +27,9 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
         }
         steps.extend(announcement_problem(page));
         steps.extend(conflicts(page));
+        if steps.is_empty() && !page.explanation.issues.is_empty() {
+            steps.push("correct the problems listed above".to_owned());
+        }
     }
 
     if steps.is_empty() {
@@ -93,8 +96,14 @@ fn announcement_problem(page: &Page<'_>) -> Option<String> {
     if !has_address || !page.knows_speakers() || !page.is_decided() {
         return None;
     }
-    let refused = page.explanation.conditions.iter().find(|c| c.kind == ANNOUNCED && c.status != ConditionStatus::True);
-    refused.map(|condition| format!("{}: {}", condition.reason, condition.message))
+    let condition = page.explanation.conditions.iter().find(|condition| condition.kind == ANNOUNCED)?;
+    if condition.status != ConditionStatus::True {
+        return Some(format!("{}: {}", condition.reason, condition.message));
+    }
+
+    // A node answers for such an address, but clients may have no route to it.
+    let reason = Reason::AddressOutsideSubnet;
+    (condition.reason == reason).then(|| format!("{reason}: {}", reason.fix()))
 }
 
 /// Other hosts that use an address of the Service.

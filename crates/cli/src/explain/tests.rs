@@ -207,9 +207,14 @@ fn of_many_nodes_the_first_are_listed_and_the_rest_counted() {
         cluster.speakers.insert(report.node.clone(), Arc::new(report));
     }
     let text = page(&cluster);
-    assert!(text.contains("10.0.0.1 by node m09, to BgpPeers leaf1, leaf2\n  10.0.0.1 by 4 more nodes\n"), "{text}");
+    assert!(
+        text.contains(
+            "10.0.0.1 announced by node m09, to BgpPeers leaf1, leaf2\n  10.0.0.1 announced by 4 more nodes\n"
+        ),
+        "{text}"
+    );
     // Twelve without endpoints, and three of before.
-    assert!(text.contains("10.0.0.1 not by 5 more nodes\n"), "{text}");
+    assert!(text.contains("10.0.0.1 not announced by 5 more nodes\n"), "{text}");
 }
 
 #[test]

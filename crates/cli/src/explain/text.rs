@@ -89,7 +89,7 @@ fn addresses(page: &Page<'_>) -> Vec<String> {
 fn vip(report: &VipReport) -> String {
     let vip = &report.vip;
     let eip = vip.eip.as_ref().map_or("which is not in any Eip".to_owned(), |eip| format!("from Eip {eip}"));
-    let mut text = format!("{}, {eip}, {}", vip.address, if vip.is_new { "not yet written" } else { "held" });
+    let mut text = format!("{}, {eip}, {}", vip.address, if vip.is_new { "not yet written" } else { "assigned" });
     if let Some(first) = &vip.shared_with {
         text.push_str(&format!(", shared with Service {first}, which had it first"));
     } else if !report.others.is_empty() {
@@ -127,15 +127,15 @@ fn by_nodes(report: &VipReport) -> Vec<String> {
     let advertising = report.advertising.iter().map(|(node, peers)| {
         let peers: Vec<&String> = peers.iter().collect();
         let plural = if peers.len() == 1 { "" } else { "s" };
-        format!("{vip} by node {node}, to BgpPeer{plural} {}", words::list(&peers))
+        format!("{vip} announced by node {node}, to BgpPeer{plural} {}", words::list(&peers))
     });
     let taken = report.taken.iter().map(|(node, taken)| {
         let cause = taken.cause.as_ref().map(|cause| format!(", because {cause}")).unwrap_or_default();
-        format!("{vip} by node {node} since {}{cause}", api_time(taken.since).0)
+        format!("{vip} announced by node {node} since {}{cause}", api_time(taken.since).0)
     });
 
-    let mut lines = limit_nodes(taken, &format!("{vip} by"));
-    lines.extend(limit_nodes(advertising, &format!("{vip} by")));
+    let mut lines = limit_nodes(taken, &format!("{vip} announced by"));
+    lines.extend(limit_nodes(advertising, &format!("{vip} announced by")));
     lines.extend(not_announcing_nodes(report));
     lines
 }
@@ -151,7 +151,7 @@ fn not_announcing_nodes(report: &VipReport) -> Vec<String> {
     let lines = nodes
         .into_iter()
         .map(|(node, reason, why)| format!("{vip} {} by node {node}: {reason}: {why}", negation(report, node)));
-    limit_nodes(lines, &format!("{vip} not by"))
+    limit_nodes(lines, &format!("{vip} not announced by"))
 }
 
 /// Says what the node does not do. With both protocols, it may still announce the vip in the other one.
@@ -161,7 +161,7 @@ fn negation(report: &VipReport, node: &NodeName) -> &'static str {
     match (answers, advertises) {
         (true, false) => "not advertised",
         (false, true) => "not answered",
-        _ => "not",
+        _ => "not announced",
     }
 }
 

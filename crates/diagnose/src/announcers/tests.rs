@@ -112,14 +112,14 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
             |site| reported(site, true, false, &["BgpSessionDown"]),
             false,
             "BgpSessionDown",
-            "eth1; BGP: no node announces it (n2: m)",
+            "eth1; BGP: no node announces the address (n2: m)",
         ),
         (
             "family not routed",
             |site| reported(site, true, false, &["AddressFamilyNotEnabled"]),
             true,
             "Layer2",
-            "eth1; BGP: no node announces it",
+            "eth1; BGP: no node announces the address",
         ),
         (
             "only advertised",
@@ -154,7 +154,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
             |site| reported(site, false, false, &["NoEndpoints"]),
             false,
             "NoEndpoints",
-            "no node announces it (m)",
+            "no node announces the address (m)",
         ),
         (
             "no BgpPeer",
@@ -164,7 +164,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
             },
             false,
             "NoBgpPeer",
-            "answers on eth1; BGP: no node announces it (n1: ",
+            "answers on eth1; BGP: no node announces the address (n1: ",
         ),
         (
             "deleted Eip",
@@ -344,7 +344,7 @@ fn condition_has_the_reason_why_no_node_announces() {
     add_speaker(&mut one, "n2", &[], &[("10.0.0.1", "NoReadyEndpoint", "no endpoint is ready")]);
     add_speaker(&mut one, "n3", &[], &[("10.0.0.1", "NoReadyEndpoint", "no endpoint is ready")]);
     add_speaker(&mut one, "n4", &[], &[("10.0.0.1", "Excluded", "excluded")]);
-    let message = "no node announces it (n2: no endpoint is ready; n3: no endpoint is ready; and more nodes)";
+    let message = "no node announces the address (n2: no endpoint is ready; n3: no endpoint is ready; and more nodes)";
     assert_eq!(announced(&one), text(ConditionStatus::False, "NoReadyEndpoint", message));
     add_speaker(&mut one, "n5", &[], &[("10.0.0.1", "Excluded", "excluded")]);
     assert_eq!(announced(&one).unwrap().1, "Excluded", "of two equally frequent reasons, the first by name");
@@ -487,7 +487,7 @@ fn condition_has_the_state_of_each_address() {
     let report = std::sync::Arc::make_mut(two.speakers.get_mut(&NodeName::from("n1")).unwrap());
     let (reason, message) = ("AddressFamilyNotEnabled".to_owned(), "no session carries the IPv6 address".to_owned());
     report.withheld = vec![WithheldVip { vip: ip("fd00::1"), reason, message }];
-    let message = "10.0.0.1: advertised by at least one node; fd00::1: no node announces it (n1: no session carries the IPv6 address)";
+    let message = "10.0.0.1: advertised by at least one node; fd00::1: no node announces the address (n1: no session carries the IPv6 address)";
     assert_eq!(announced(&two), text(ConditionStatus::False, "AddressFamilyNotEnabled", message));
 }
 

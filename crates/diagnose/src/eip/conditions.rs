@@ -204,7 +204,8 @@ fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &Address
     text.push_str("a Service that has the address keeps it until you run the command in its condition, and ");
     text.push_str(match detection {
         ConflictDetection::Enforce => {
-            "it is not allocated to another Service until the host has been silent for a while"
+            "it is not allocated to another Service until the host has been silent for some time (five minutes by \
+             default)"
         }
         ConflictDetection::Warn | ConflictDetection::Disabled => {
             "ironlb allocates the address anyway (spec.layer2.conflictDetection)"

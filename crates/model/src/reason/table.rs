@@ -296,8 +296,8 @@ reasons! {
             "";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select \
              ironlb.",
-            "Correct the class or the annotation as described in the message, or set the chart value \
-             `serviceSelection: all`.",
+            "Correct the class or the annotation as described in the message. For a Service without a class, you can \
+             also set the chart value `serviceSelection: all`.",
             "concepts.md#which-services-ironlb-serves";
         ServiceIgnored: Warning, "Neither ironlb nor any other load balancer appears to serve the Service.",
             "If ironlb should serve it, follow the instructions in the message. Otherwise check the load balancer that \

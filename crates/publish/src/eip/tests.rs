@@ -414,7 +414,7 @@ fn conflict_names_the_address_and_the_host() {
     let head = "10.0.0.1 is claimed by 02:00:00:00:00:ee: give that host";
     assert!(
         said.starts_with(head)
-            && said.contains("it is not allocated to another Service until the host has been silent for a while"),
+            && said.contains("it is not allocated to another Service until the host has been silent for some time"),
         "{said}"
     );
     let said = message(with(Warn), &["10.0.0.1"]).unwrap();

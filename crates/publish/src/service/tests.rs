@@ -242,7 +242,7 @@ fn changed_announcement_causes_an_event() {
     assert_eq!(show(&[("10.0.0.1", "eth0")], &[]), ["nothing"]);
     assert_eq!(show(&[("10.0.0.1", "eth1")], &[]), ["Normal Layer2: node n1 answers on eth1"]);
     let events = show(&[], &[("10.0.0.1", "NoReadyEndpoint", "none is ready")]);
-    assert_eq!(events, ["Warning Unrecognized: no node announces it (n1: none is ready)"]);
+    assert_eq!(events, ["Warning Unrecognized: no node announces the address (n1: none is ready)"]);
     assert_eq!(
         show(&[], &[("10.0.0.1", "NoReadyEndpoint", "none of 3 is ready")]),
         Vec::<String>::new(),

@@ -55,8 +55,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
             "yes: annotation lb.kubesphere.io/v1alpha1 is openelb",
             "from Deployment ironlb-system/ironlb-controller",
             &format!("from Eip {pool} (annotation eip.openelb.kubesphere.io/v1alpha2)"),
-            &format!("{vip}, from Eip {pool}, held"),
-            "NoEndpoints: no node announces it",
+            &format!("{vip}, from Eip {pool}, assigned"),
+            "NoEndpoints: no node announces the address",
             "endpoints: 0 of 0 ready",
         ],
     )?;
