@@ -180,28 +180,28 @@ mod tests {
         let moves = Expected::Moves { changes: 2, breaks: true };
         let unnoticed = Expected::Moves { changes: 2, breaks: false };
         let away_and_back: &[(u64, &[u8])] = &[(100, &[1, 2]), (9000, &[1, 2, 3])];
-        let rows: &[(bool, Expected, Outcome)] = &[
-            (true, nothing, outcome(&[], &[])),
-            (false, nothing, outcome(&[], &[(5, 6)])),
-            (false, nothing, outcome(away_and_back, &[])),
-            (true, moves, outcome(away_and_back, &[])),
-            (true, moves, outcome(&[], &[])),
-            (true, moves, outcome(away_and_back, &[(99, 101), (95, 102), (8900, 9100)])),
-            (false, moves, outcome(away_and_back, &[(4000, 4001)])),
-            (false, moves, outcome(&[(1, &[1, 2]), (2, &[1, 2, 3]), (3, &[1, 2])], &[])),
-            (false, moves, outcome(&[(1, &[1])], &[])),
-            (true, moves, outcome(&[(1, &[1, 2, 3, 4])], &[])),
-            (false, moves, outcome(&[(1, &[1, 2, 4])], &[])),
-            (false, moves, outcome(&[(1, &[])], &[])),
-            (true, unnoticed, outcome(away_and_back, &[])),
-            (false, unnoticed, outcome(away_and_back, &[(99, 101)])),
-            (true, Expected::Outage, outcome(&[(3000, &[1, 2])], &[(10, 910), (2990, 3900)])),
-            (false, Expected::Outage, outcome(&[(3000, &[1, 2])], &[(4001, 4910)])),
-            (false, Expected::Outage, outcome(&[], &[])),
+        let rows: &[(&str, bool, Expected, Outcome)] = &[
+            ("no effect", true, nothing, outcome(&[], &[])),
+            ("unexpected failure", false, nothing, outcome(&[], &[(5, 6)])),
+            ("unexpected change", false, nothing, outcome(away_and_back, &[])),
+            ("move", true, moves, outcome(away_and_back, &[])),
+            ("no move", true, moves, outcome(&[], &[])),
+            ("failures at a change", true, moves, outcome(away_and_back, &[(99, 101), (95, 102), (8900, 9100)])),
+            ("failure between changes", false, moves, outcome(away_and_back, &[(4000, 4001)])),
+            ("too many changes", false, moves, outcome(&[(1, &[1, 2]), (2, &[1, 2, 3]), (3, &[1, 2])], &[])),
+            ("two hops lost", false, moves, outcome(&[(1, &[1])], &[])),
+            ("hop added", true, moves, outcome(&[(1, &[1, 2, 3, 4])], &[])),
+            ("hop replaced", false, moves, outcome(&[(1, &[1, 2, 4])], &[])),
+            ("no route", false, moves, outcome(&[(1, &[])], &[])),
+            ("unnoticed move", true, unnoticed, outcome(away_and_back, &[])),
+            ("noticed move", false, unnoticed, outcome(away_and_back, &[(99, 101)])),
+            ("outage", true, Expected::Outage, outcome(&[(3000, &[1, 2])], &[(10, 910), (2990, 3900)])),
+            ("failure after the outage", false, Expected::Outage, outcome(&[(3000, &[1, 2])], &[(4001, 4910)])),
+            ("no outage", false, Expected::Outage, outcome(&[], &[])),
         ];
-        for (number, (want, expected, outcome)) in rows.iter().enumerate() {
+        for (name, want, expected, outcome) in rows {
             let found = expected.check(outcome);
-            assert_eq!(found.is_ok(), *want, "row {number}: {found:?}");
+            assert_eq!(found.is_ok(), *want, "{name}: {found:?}");
         }
     }
 }

@@ -377,33 +377,55 @@ mod tests {
         unlabelled.metadata.labels = None;
         let mut unannotated = served.clone();
         unannotated.metadata.annotations = None;
-        for (number, (expected, service, is_fulfilled)) in [
-            (row("a").gets(one), &served, true),
-            (row("a").gets(other), &served, false),
-            (row("a").gets("192.0.2.1,192.0.2.2"), &served, false),
-            (row("a").gets(one), &bare, false),
-            (row("a").gets(one), &unlabelled, false),
-            (row("a").gets(one), &unannotated, false),
-            (row("a").gets(one), &shown(&[one], "True", "AddressNotInEip"), false),
-            (row("a").has(one, "AddressNotInEip", &["Eip pool"]), &shown(&[one], "True", "AddressNotInEip"), true),
-            (row("a").has(one, "AddressNotInEip", &["Eip other"]), &shown(&[one], "True", "AddressNotInEip"), false),
-            (row("a").waits("NoFreeAddress", &[]), &shown(&[], "False", "NoFreeAddress"), true),
-            (row("a").waits("NoFreeAddress", &[]), &shown(&[], "True", "NoFreeAddress"), false),
-            (row("a").waits("NoFreeAddress", &[]), &shown(&[one], "False", "NoFreeAddress"), false),
-            (row("a").has_only(one, "NoFreeAddress", &[]), &shown(&[one], "False", "NoFreeAddress"), true),
-            (row("a").is_held_by_other(one), &shown(&[one], "False", "OtherLoadBalancer"), false),
-            (row("a").is_held_by_other("Eip pool"), &shown(&["Eip pool"], "False", "OtherLoadBalancer"), true),
-            (row("a").is_held_by_other("Eip pool"), &shown(&["Eip pool"], "True", "OtherLoadBalancer"), false),
-            (row("a").is_unchanged(), &bare, true),
-            (row("a").is_unchanged(), &served, false),
-            (row("a").is_unchanged(), &taken, true),
-            (row("a").is_released(), &bare, true),
-            (row("a").is_released(), &taken, false),
-        ]
-        .into_iter()
-        .enumerate()
-        {
-            assert_eq!(expected.check(service).is_ok(), is_fulfilled, "row {number}: {expected:?}");
+        for (name, expected, service, is_fulfilled) in [
+            ("served", row("a").gets(one), &served, true),
+            ("other address", row("a").gets(other), &served, false),
+            ("too few", row("a").gets("192.0.2.1,192.0.2.2"), &served, false),
+            ("no status", row("a").gets(one), &bare, false),
+            ("no label", row("a").gets(one), &unlabelled, false),
+            ("no record", row("a").gets(one), &unannotated, false),
+            ("other reason", row("a").gets(one), &shown(&[one], "True", "AddressNotInEip"), false),
+            (
+                "kept",
+                row("a").has(one, "AddressNotInEip", &["Eip pool"]),
+                &shown(&[one], "True", "AddressNotInEip"),
+                true,
+            ),
+            (
+                "other Eip",
+                row("a").has(one, "AddressNotInEip", &["Eip other"]),
+                &shown(&[one], "True", "AddressNotInEip"),
+                false,
+            ),
+            ("waits", row("a").waits("NoFreeAddress", &[]), &shown(&[], "False", "NoFreeAddress"), true),
+            ("condition true", row("a").waits("NoFreeAddress", &[]), &shown(&[], "True", "NoFreeAddress"), false),
+            ("has an address", row("a").waits("NoFreeAddress", &[]), &shown(&[one], "False", "NoFreeAddress"), false),
+            (
+                "one family",
+                row("a").has_only(one, "NoFreeAddress", &[]),
+                &shown(&[one], "False", "NoFreeAddress"),
+                true,
+            ),
+            ("unnamed address", row("a").is_held_by_other(one), &shown(&[one], "False", "OtherLoadBalancer"), false),
+            (
+                "foreign",
+                row("a").is_held_by_other("Eip pool"),
+                &shown(&["Eip pool"], "False", "OtherLoadBalancer"),
+                true,
+            ),
+            (
+                "foreign, but true",
+                row("a").is_held_by_other("Eip pool"),
+                &shown(&["Eip pool"], "True", "OtherLoadBalancer"),
+                false,
+            ),
+            ("untouched", row("a").is_unchanged(), &bare, true),
+            ("touched", row("a").is_unchanged(), &served, false),
+            ("taken", row("a").is_unchanged(), &taken, true),
+            ("released", row("a").is_released(), &bare, true),
+            ("not released", row("a").is_released(), &taken, false),
+        ] {
+            assert_eq!(expected.check(service).is_ok(), is_fulfilled, "{name}: {expected:?}");
         }
     }
 }
