@@ -73,6 +73,12 @@ jobs:
         with:
           persist-credentials: false
       - run: make toolchain
+      # This kubelet needs a containerd before 2.0, and the runner has Docker's newest one.
+      - if: matrix.kubernetes == '1.23'
+        run: |
+          sudo apt-get update
+          sudo apt-get remove --yes containerd.io
+          sudo apt-get install --yes 'containerd=1.7*'
       - run: sudo env "HOME=$HOME" "PATH=$PATH" make test-all "KUBERNETES=$KUBERNETES"
         env:
           KUBERNETES: ${{ matrix.kubernetes }}
