@@ -204,9 +204,10 @@ impl Liveness {
         self.watch.is_some_and(|watch| watch.probes.was_repeated())
     }
 
-    /// True if the hellos are late, and the kernel has answered none of a whole series of probes.
-    pub(crate) fn is_unreachable(&self, now: Duration) -> bool {
-        !self.has_kernel && self.watch.is_some_and(|watch| watch.probes.is_complete(now))
+    /// True if the hellos are late, and two probes in a row got no answer. Chosen: a good link can lose one, and
+    /// even a link with 30 % loss seldom loses three.
+    pub(crate) fn was_unreachable(&self) -> bool {
+        self.watch.is_some_and(|watch| watch.probes.has_lost_two())
     }
 
     pub(crate) fn witnesses(&self) -> usize {

@@ -58,12 +58,12 @@ struct BeforeHello {
 }
 
 impl BeforeHello {
-    fn of(member: &Member, awake: Duration) -> Self {
+    fn of(member: &Member) -> Self {
         Self {
             news: member.news,
             was_gone: member.is_gone,
             was_reported: member.liveness.is_reported(),
-            was_unreachable: member.liveness.is_unreachable(awake),
+            was_unreachable: member.liveness.was_unreachable(),
             had_lost_frames: member.liveness.has_lost_frames(),
         }
     }
@@ -132,7 +132,7 @@ impl Members {
             return (Heard::Nothing, None);
         }
         let member = self.all.entry(id).or_insert_with(|| Member::new(hello, self.started));
-        let before = BeforeHello::of(member, self.awake);
+        let before = BeforeHello::of(member);
         let other_claims = self.claims.saturating_sub(member.table.len());
 
         let receiver = Receiver {

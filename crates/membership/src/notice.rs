@@ -58,7 +58,7 @@ pub enum Notice {
         /// The time since its last hello.
         silent: Duration,
     },
-    /// A node is alive, although its hellos were late and its kernel answered no probe. Some link drops frames.
+    /// A node is alive, although its hellos were late and its kernel missed two probes. Some link drops frames.
     Interrupted {
         /// Its node.
         node: NodeName,

@@ -105,6 +105,8 @@ pub(crate) struct KernelProbes {
     began: Duration,
     /// True if a probe got no answer in time.
     was_repeated: bool,
+    /// True if the first two probes got no answer.
+    has_lost_two: bool,
     /// True if another host was heard during this series, so this node is not cut off.
     is_host_heard: bool,
 }
@@ -114,9 +116,8 @@ impl KernelProbes {
         self.series.next_at
     }
 
-    /// True if the wait after the last probe of the series has ended.
-    pub(crate) fn is_complete(self, now: Duration) -> bool {
-        self.series.sent >= PROBES && now >= self.series.next_at
+    pub(crate) fn has_lost_two(self) -> bool {
+        self.has_lost_two
     }
 
     pub(crate) fn was_repeated(self) -> bool {
@@ -257,6 +258,7 @@ impl Prober {
             return false;
         }
 
+        probes.has_lost_two |= sent >= 2 && !has_answered;
         if probes.is_host_heard && (has_answered || sent >= PROBES) {
             // This node may have been cut off since the series.
             return self.now < self.host_heard_at + QUIET + BETWEEN_QUIET_PROBES;
