@@ -43,6 +43,7 @@ pub struct SessionStatus {
     pub remote: Option<SocketAddr>,
     pub interface: Option<String>,
     pub own: OwnAddresses,
+    /// How the last connection or attempt ended. A rejected OPEN stays while the peer only closes new connections.
     pub last_down: Option<Down>,
     pub last_down_at: Option<Timestamp>,
     /// How the last established session ended. Failed attempts do not change it.

@@ -263,7 +263,7 @@ fn set_namespaces(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Clus
 /// MetalLB's namespace selectors, by the field of an Eip that can express them.
 #[derive(Default)]
 struct NamespaceSelectors<'a> {
-    /// For `namespaces`: from the selectors that only list names.
+    /// For `namespaces`: the names from selectors that match only by name.
     listed: Vec<String>,
     /// For `namespaceSelector`: the first other selector that only requires labels.
     labels: Option<BTreeMap<&'a String, &'a String>>,
