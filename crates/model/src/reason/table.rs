@@ -281,8 +281,8 @@ reasons! {
         AddressOutsideSubnet: Warning, "The Layer 2 address is not in the subnet of any node, so clients need a route \
              to it.",
             "If clients cannot reach it, use a range in a subnet of the nodes for `spec.address` of the Eip, and move \
-             each Service that then shows `AddressNotInEip`. For a second network, set `spec.interface`, or give the \
-             router a route to this LAN.",
+             each Service that then shows `AddressNotInEip`. To keep the range, add a route on the router that sends \
+             it directly to this LAN. If the range is on a second network, set `spec.interface`.",
             "eip.md#change-the-range";
         TakenOver: Info, "ironlb now manages the addresses that OpenELB allocated. Only Events have this reason.", "";
         ServedAsLayer2: Info, "The Eip has the protocol `vip`, which ironlb serves as Layer 2.", "";
