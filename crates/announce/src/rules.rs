@@ -220,13 +220,16 @@ fn first_address(nics: &[&Interface], family: IpFamily) -> Option<IpAddr> {
 }
 
 fn retried_vips(vips: &[Vip<'_>]) -> impl Iterator<Item = IpAddr> {
-    vips.iter().filter(|vip| has_pods_on_several_nodes(vip)).map(|vip| vip.address)
+    vips.iter().filter(|vip| can_choose_another_node(vip)).map(|vip| vip.address)
 }
 
-/// True if a Service of the vip can lose a node with pods and still serve. With `Local`, a node uses only its own pods.
-fn has_pods_on_several_nodes(vip: &Vip<'_>) -> bool {
-    let cluster = vip.served.iter().filter(|(service, _)| service.traffic_policy == TrafficPolicy::Cluster);
-    cluster
+/// True if a repeated SYN for a Service of the vip can get a pod on another node.
+///
+/// With `Local`, a node uses only its own pods. With session affinity, kube-proxy chooses the same pod again.
+fn can_choose_another_node(vip: &Vip<'_>) -> bool {
+    vip.served
+        .iter()
+        .filter(|(service, _)| service.traffic_policy == TrafficPolicy::Cluster && !service.has_affinity)
         .filter_map(|(_, endpoints)| *endpoints)
         .any(|all| all.usable_nodes(IpFamily::of(vip.address)).nth(1).is_some())
 }

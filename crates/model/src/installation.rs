@@ -77,8 +77,6 @@ pub struct PodState {
 /// The fields of a Service that only `doctor` reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServiceDetails {
-    /// True with `sessionAffinity: ClientIP`.
-    pub has_affinity: bool,
     /// Each TCP port, and its node port.
     pub tcp_ports: Vec<(u16, Option<u16>)>,
     /// `metadata.finalizers`.

@@ -195,6 +195,8 @@ pub struct Service {
     pub health_check_node_port: Option<u16>,
     /// True if annotation `ironlb.io/announce` is `Always`.
     pub is_always_announced: bool,
+    /// True with `sessionAffinity: ClientIP`.
+    pub has_affinity: bool,
     /// The first valid entries of `loadBalancerSourceRanges`, without host bits. `None` if the Service allows all
     /// sources.
     pub source_ranges: Option<Box<[Prefix]>>,

@@ -74,6 +74,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         },
         health_check_node_port: spec.health_check_node_port.and_then(|p| u16::try_from(p).ok()).filter(|p| *p != 0),
         is_always_announced: is_always_announced(meta, &mut problems),
+        has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
         source_ranges: spec.load_balancer_source_ranges.as_deref().filter(|all| !all.is_empty()).map(source_ranges),
         ports: spec.ports.iter().flatten().filter_map(port).collect(),
         selector: metadata::pairs(spec.selector.as_ref()),

@@ -74,6 +74,7 @@ pub fn service(id: &str) -> Service {
         traffic_policy: TrafficPolicy::Cluster,
         health_check_node_port: None,
         is_always_announced: false,
+        has_affinity: false,
         source_ranges: None,
         ports: [tcp(80)].into(),
         selector: Labels::default(),

@@ -285,8 +285,9 @@ fn the_rules_leave_pod_interfaces_and_node_addresses_alone() {
 
 #[test]
 fn a_syn_is_retried_only_if_it_can_get_a_pod_of_another_node() {
-    let rows: [(&str, Change, usize); 4] = [
+    let rows: [(&str, Change, usize); 5] = [
         ("pods on two nodes", |_| (), 1),
+        ("session affinity", |node| edit_service(&mut node.site, "s0", |service| service.has_affinity = true), 0),
         ("pods on one node", |node| put_endpoints(&mut node.site, "s0", &[1, 1]), 0),
         ("policy Local", |node| node.make_local(&[0, 1]), 0),
         ("IPVS", |node| node.proxy = ProxyMode::Ipvs, 0),

@@ -60,6 +60,7 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
         traffic_policy: TrafficPolicy::Cluster,
         health_check_node_port: None,
         is_always_announced: false,
+        has_affinity: false,
         source_ranges: None,
         ports: BTreeSet::from([Port { transport: Transport::Tcp, number: 80 }]),
         selector: Labels::default(),

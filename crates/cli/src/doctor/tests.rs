@@ -423,15 +423,9 @@ fn problems_of_services_are_found() {
         (opts_in("ironlb"), "Error InvalidField"),
         (opts_in("IronLB"), "Error NotServed"),
         (opts_in("another"), "Warning ServiceIgnored"),
+        (json!({"Service far": {"spec": {"sessionAffinity": "ClientIP"}}}), "Warning AffinityBehindEcmp"),
+        (json!({"Service web": {"spec": {"sessionAffinity": "ClientIP"}}}), ""),
     ]);
-    for (name, want) in [("far", "Warning AffinityBehindEcmp"), ("web", "")] {
-        let mut facts = facts(&json!({}));
-        facts.installation.services.insert(
-            ironlb_model::ServiceId::new("shop", name),
-            Arc::new(ServiceDetails { has_affinity: true, ..ServiceDetails::default() }),
-        );
-        assert_eq!(names(&facts), want, "{name}");
-    }
 }
 
 #[test]

@@ -24,8 +24,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
 
         let service = &state.service;
         let mut eips = service.addresses().filter_map(|address| pools.eip_of(address, &service.id));
-        let has_affinity = ironlb.services.get(&service.id).is_some_and(|details| details.has_affinity);
-        if has_affinity && snapshot.nodes.len() > 1 && eips.any(|eip| pools.eip(eip).in_bgp()) {
+        if service.has_affinity && snapshot.nodes.len() > 1 && eips.any(|eip| pools.eip(eip).in_bgp()) {
             found.add(Reason::AffinityBehindEcmp, ObjectRef::Service(service.id.clone()), "");
         }
     }

@@ -223,7 +223,6 @@ fn service_details(service: Service) -> Option<ServiceDetails> {
     let number = |port: i32| u16::try_from(port).ok();
     Some(ServiceDetails {
         finalizers: service.metadata.finalizers.unwrap_or_default(),
-        has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
         tcp_ports: tcp.filter_map(|port| Some((number(port.port)?, port.node_port.and_then(number)))).collect(),
     })
 }

@@ -24,7 +24,7 @@ fn the_service_of_the_quick_start_is_read() {
         },
         "spec": {
             "type": "LoadBalancer", "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack", "externalTrafficPolicy": "Local",
-            "healthCheckNodePort": 30123, "selector": {"app": "web"},
+            "healthCheckNodePort": 30123, "selector": {"app": "web"}, "sessionAffinity": "ClientIP",
             "clusterIPs": ["10.96.0.9"], "externalIPs": ["192.0.2.8"],
             "ports": [{"port": 80}, {"port": 53, "protocol": "UDP"}, {"port": 0}, {"port": 70000}, {"port": 1, "protocol": "DCCP"}],
         },
@@ -65,6 +65,7 @@ fn the_service_of_the_quick_start_is_read() {
             traffic_policy: TrafficPolicy::Local,
             health_check_node_port: Some(30123),
             is_always_announced: false,
+            has_affinity: true,
             source_ranges: None,
             ports: [Port { transport: Transport::Tcp, number: 80 }, Port { transport: Transport::Udp, number: 53 }]
                 .into(),
