@@ -327,19 +327,18 @@ fn add_retry_rules(table: &mut Table, vips: &[IpAddr]) {
     drop_unreachable_errors(table);
 }
 
-/// A client gives up if it hears that the network or the host of the pod is unreachable.
+/// A client gives up if it hears that there is no path to the pod. Errors from a firewall and about the MTU still pass.
 fn drop_unreachable_errors(table: &mut Table) {
     let family = table.family;
-    // Destination Unreachable, with the codes for a network and for a host (RFC 792, RFC 4443).
-    let unreachable = by_family(family, 3, 1);
-    let codes = by_family(family, [0, 1], [0, 3]);
-    let drop_errors = codes.map(|code| {
-        icmp(family, unreachable)
-            .is(IcmpCode, code)
-            .in_set(&[OutInterface], "external")
-            .is(CtProtocol, TCP)
-            .in_set(&[CtDestination], "vips")
-            .drop()
+    // The ICMP types and codes (RFC 792, RFC 4443).
+    let unreachable = icmp(family, by_family(family, 3, 1));
+    let network_unreachable = unreachable.clone().is(IcmpCode, 0);
+    let host_unreachable = unreachable.is(IcmpCode, by_family(family, 1, 3));
+    // After a reboot, a node has no route to its pods yet. Their packets can loop between it and its gateway.
+    let time_exceeded = icmp(family, by_family(family, 11, 3));
+
+    let drop_errors = [network_unreachable, host_unreachable, time_exceeded].map(|error| {
+        error.in_set(&[OutInterface], "external").is(CtProtocol, TCP).in_set(&[CtDestination], "vips").drop()
     });
     table.add_chain("postrouting", Some(OUTGOING), drop_errors);
 }

@@ -4,7 +4,7 @@ mod gateway;
 mod ruleset;
 mod site;
 
-use std::io::ErrorKind::{ConnectionRefused, ConnectionReset, TimedOut};
+use std::io::ErrorKind::{ConnectionRefused, ConnectionReset, HostUnreachable, TimedOut};
 use std::io::Read as _;
 use std::net::{Shutdown, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
@@ -226,6 +226,27 @@ fn a_repeated_syn_gets_another_pod_and_the_timeouts_of_the_node() {
             (0..2).any(|_| site.connect(site.vip(), 80, PATIENCE).is_err()),
             "no connection fails without the rules"
         );
+    }
+}
+
+#[test]
+fn a_routing_loop_to_one_pod_fails_no_connection() {
+    for site in sites() {
+        // The packets for the lost pod go back and forth between node 2 and the host behind it.
+        let (lost, healthy) = (site.address(4, 2), site.address(1, 2));
+        site.node(1).sh(&format!("ip route add {lost} via {}", site.address(0, 2)));
+        site.node(2).sh(&format!("ip route add {lost} via {}", site.address(2, 2)));
+        site.pod(2).sh("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1");
+        for host in [site.node(2), site.pod(2)] {
+            host.sh("sysctl -qw net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratelimit=0");
+        }
+
+        site.proxy(1, &format!("dnat to {lost}"));
+        assert_eq!(site.connect(site.vip(), 8080, PATIENCE).unwrap_err().kind(), HostUnreachable, "without the rules");
+
+        site.proxy(1, &format!("dnat to numgen inc mod 2 map {{ 0: {lost}, 1: {healthy} }}"));
+        let _table = site.load(1, "t", Feature::Retry, &site.rules(1));
+        assert_eq!(echo(&site.open()), Ok(()));
     }
 }
 
