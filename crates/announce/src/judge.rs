@@ -53,7 +53,7 @@ enum Rule {
 
 /// Which nodes may announce one vip.
 #[derive(Debug)]
-pub(crate) struct Judgement<'j> {
+pub(crate) struct Judgment<'j> {
     pub(crate) nodes: NodeSet,
     /// The node that owns the vip in Layer 2, while that node may announce the vip.
     pub(crate) owner: Option<usize>,
@@ -68,7 +68,7 @@ pub(crate) struct Judgement<'j> {
     candidates: &'j Candidates<'j>,
 }
 
-impl<'j> Judgement<'j> {
+impl<'j> Judgment<'j> {
     /// Narrows `nodes` by each rule in turn, and drops an owner that may no longer announce the vip.
     fn apply(&mut self, rules: Vec<(Rule, Cow<'j, NodeSet>)>, snapshot: &Snapshot, view: &LocalView) {
         for (rule, passing) in &rules {
@@ -233,7 +233,7 @@ impl<'a> Judge<'a> {
     }
 
     /// The nodes that may announce this vip. The error is a reason that all nodes have.
-    pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgement<'_>, WithholdCause> {
+    pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgment<'_>, WithholdCause> {
         let Self { snapshot, view, candidates, .. } = *self;
         let eip = self.check_announceable(vip)?;
 
@@ -251,10 +251,10 @@ impl<'a> Judge<'a> {
         let rules = eip_rules.for_vip(candidates, vip, owner, with_endpoint);
 
         let nodes = candidates.all.clone();
-        let mut judgement =
-            Judgement { nodes, owner, last_rank: None, remarks, eip, rules: Vec::new(), vip, eip_rules, candidates };
-        judgement.apply(rules, snapshot, view);
-        Ok(judgement)
+        let mut judgment =
+            Judgment { nodes, owner, last_rank: None, remarks, eip, rules: Vec::new(), vip, eip_rules, candidates };
+        judgment.apply(rules, snapshot, view);
+        Ok(judgment)
     }
 
     fn get_or_build_rules(&mut self, eip: &'a Arc<Eip>) -> &EipRules<'a> {

@@ -119,8 +119,8 @@ impl<'a> Round<'a> {
     /// Applies the rules to a vip. Returns the nodes that may own it, and the standing of this node.
     fn prepare_election(&mut self, vip: &'a Vip<'a>) -> (VipCandidates, Standing<'a>) {
         let mut standing = Standing { vip, refusal: None, remarks: BTreeSet::new(), nearest: None, last_resort: None };
-        let judgement = match self.judge.judge(vip) {
-            Ok(judgement) => judgement,
+        let judgment = match self.judge.judge(vip) {
+            Ok(judgment) => judgment,
             // All nodes have this cause.
             Err(cause) => {
                 standing.refusal = Some(cause);
@@ -130,18 +130,18 @@ impl<'a> Round<'a> {
             }
         };
 
-        standing.refusal = judgement.why_withheld();
-        if judgement.nodes.is_empty() {
-            standing.nearest = Some(judgement.nodes_passing_most_rules());
+        standing.refusal = judgment.why_withheld();
+        if judgment.nodes.is_empty() {
+            standing.nearest = Some(judgment.nodes_passing_most_rules());
         }
-        standing.last_resort = last_resort_candidacy(vip, judgement.last_rank, self.view);
+        standing.last_resort = last_resort_candidacy(vip, judgment.last_rank, self.view);
 
         // The node that `ironlb rebalance` has chosen takes precedence over the present owner.
-        let taker = self.takers.get(&vip.address).copied().filter(|taker| judgement.nodes.contains(*taker));
-        let owner = taker.or(judgement.owner);
-        let tiers = judgement.tiers();
-        standing.remarks = judgement.remarks;
-        (VipCandidates { vip: vip.address, nodes: judgement.nodes, tiers, owner }, standing)
+        let taker = self.takers.get(&vip.address).copied().filter(|taker| judgment.nodes.contains(*taker));
+        let owner = taker.or(judgment.owner);
+        let tiers = judgment.tiers();
+        standing.remarks = judgment.remarks;
+        (VipCandidates { vip: vip.address, nodes: judgment.nodes, tiers, owner }, standing)
     }
 
     /// Records the interface on which this node would answer for the vip, and an address conflict there.

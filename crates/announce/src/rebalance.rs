@@ -83,21 +83,21 @@ fn group_by_best_nodes<'a>(
     let mut judge = Judge::layer2(snapshot, view, candidates);
     let mut groups: BTreeMap<NodeSet, Group<'_>> = BTreeMap::new();
     for vip in vips.iter().filter(|vip| vip.in_layer2()) {
-        let Ok(judgement) = judge.judge(vip) else { continue };
-        let Some(owner) = judgement.owner else { continue };
-        let eip = judgement.eip;
+        let Ok(judgment) = judge.judge(vip) else { continue };
+        let Some(owner) = judgment.owner else { continue };
+        let eip = judgment.eip;
         let may_be_misplaced = !eip.preferred_nodes.is_empty() || candidates.nodes[owner].lacks_gateway_of(eip);
 
-        let mut nodes = judgement.nodes.clone();
+        let mut nodes = judgment.nodes.clone();
         // Without a subnet for the vip, the nodes may be on different LANs.
-        if judgement.remarks.contains(&Remark::OffSubnet) {
+        if judgment.remarks.contains(&Remark::OffSubnet) {
             if !may_be_misplaced {
                 continue;
             }
-            nodes.intersect(&judgement.on_lan_of(owner));
+            nodes.intersect(&judgment.on_lan_of(owner));
         }
 
-        let best = best_of(&nodes, &judgement.tiers());
+        let best = best_of(&nodes, &judgment.tiers());
         let group = groups.entry(best).or_insert_with_key(Group::of);
         // The group has an entry only for each of its best nodes.
         if let Some(owned) = group.owned.get_mut(&owner) {

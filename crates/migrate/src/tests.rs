@@ -48,9 +48,8 @@ fn of_files(files: &[(&str, &str)], cluster: Option<&Cluster>) -> Converted {
 
 /// Converts in a cluster without Services, where node and namespace `a` have the label `a=1`, and so on.
 fn of_lines(lines: &[&str]) -> Converted {
-    let labelled =
-        |name: &str| (name.to_owned(), [(name, "1"), ("kubernetes.io/hostname", name)].into_iter().collect());
-    let all = || ["a", "b", "c"].map(labelled).into();
+    let labeled = |name: &str| (name.to_owned(), [(name, "1"), ("kubernetes.io/hostname", name)].into_iter().collect());
+    let all = || ["a", "b", "c"].map(labeled).into();
     let (notes, text) = (Notes::default(), yaml(lines));
     let native = if text.contains("DaemonSet") { String::new() } else { speaker("", "0.15.2", &[]) };
     let mut objects = objects(&[("f.yaml", &text), ("speaker.yaml", &native)], &notes);

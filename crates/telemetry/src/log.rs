@@ -114,7 +114,7 @@ mod tests {
         for part in [" INFO ", "watch{kind=\"Service\"}", "answering", "vip=\"192.0.2.1\"", "attempt=2"] {
             assert!(text.contains(part), "{part} in {text}");
         }
-        assert!(!text.contains('\u{1b}'), "no colour outside a terminal");
+        assert!(!text.contains('\u{1b}'), "no color outside a terminal");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use ironlb_api::Speaker;
 use ironlb_api::names::condition::ANNOUNCED;
-use ironlb_lab::{Neighbour, RouterConfig, RouterSpec, Sandbox, Software, wait_for};
+use ironlb_lab::{Neighbor, RouterConfig, RouterSpec, Sandbox, Software, wait_for};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -64,7 +64,7 @@ impl ManyNodes {
         for number in 1..=nodes {
             let address = [192, 168, 0, number];
             objects.push(node(site.host(number).name(), address.into()));
-            router = router.neighbour(Neighbour { passive: true, hold_time: 90, ..Neighbour::new(address, 65000) });
+            router = router.neighbor(Neighbor { passive: true, hold_time: 90, ..Neighbor::new(address, 65000) });
             answer_as_kube_proxy(&site.host(number))?;
         }
         site.network.router(1).start(router).await?;

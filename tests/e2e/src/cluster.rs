@@ -14,7 +14,7 @@ use crate::release;
 
 /// The client whose connections are measured.
 pub const CLIENT: &str = "c1";
-/// The client that sends ARP requests. The replies must not update the neighbour table of [`CLIENT`], so it is another
+/// The client that sends ARP requests. The replies must not update the neighbor table of [`CLIENT`], so it is another
 /// host.
 pub const ASKER: &str = "c2";
 

@@ -1,4 +1,4 @@
-//! Prints the demo: steps, facts and command output. Uses colours on a terminal.
+//! Prints the demo: steps, facts and command output. Uses colors on a terminal.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -6,22 +6,22 @@ use std::time::{Duration, Instant};
 /// The standard output of the demo.
 #[derive(Debug)]
 pub struct Console {
-    colour: bool,
+    color: bool,
     started: Instant,
     step: usize,
 }
 
 impl Console {
-    /// Uses colours on a terminal, unless `NO_COLOR` is set.
+    /// Uses colors on a terminal, unless `NO_COLOR` is set.
     #[must_use]
     pub fn stdout() -> Self {
-        let colour = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-        Self { colour, started: Instant::now(), step: 0 }
+        let color = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+        Self { color, started: Instant::now(), step: 0 }
     }
 
     /// `style` is a list of parameters of ANSI's SGR (ECMA-48).
     fn styled(&self, style: &str, text: &str) -> String {
-        if self.colour { format!("\x1b[{style}m{text}\x1b[0m") } else { text.to_owned() }
+        if self.color { format!("\x1b[{style}m{text}\x1b[0m") } else { text.to_owned() }
     }
 
     /// Prints the title of a step with its number.

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result, ensure};
 use ironlb_lab::probe::{Attempt, Failure, Probe, Report, patience};
 use ironlb_lab::router::PeerSession;
-use ironlb_lab::{Bfd, Neighbour, Node, Router, RouterConfig, Software, wait_for};
+use ironlb_lab::{Bfd, Neighbor, Node, Router, RouterConfig, Software, wait_for};
 use serde_json::{Value, json};
 
 use crate::cluster::PATIENCE;
@@ -58,20 +58,20 @@ impl Protection {
     pub const ALL: [Self; 6] = [Self::PLAIN, Self::GRACEFUL, Self::INTERNAL, Self::BFD, Self::BOTH, Self::STRICT];
 }
 
-/// Starts every router with every node as a neighbour. Applies a BgpConf, and a BgpPeer for each router. Waits until
+/// Starts every router with every node as a neighbor. Applies a BgpConf, and a BgpPeer for each router. Waits until
 /// all sessions are established.
 pub async fn start(ns: &TestNamespace<'_>, protection: Protection) -> Result<()> {
     let site = &ns.cluster().site;
     ns.apply(&object(ns, "BgpConf", "default", json!({"as": CLUSTER_AS, "listenPort": 179}))).await?;
     for router in site.routers() {
         let nodes = site.nodes().iter();
-        let neighbours = nodes.map(|node| {
+        let neighbors = nodes.map(|node| {
             // Without `direct`, BIRD looks up an iBGP next hop in the routes that it learned.
             let needs_direct = protection.internal && router.software() == Software::Bird;
             let extra = if needs_direct { "direct;".to_owned() } else { String::new() };
-            Neighbour { extra, ..neighbour(node.ipv4(), protection, ns.cluster().bfd_ms) }
+            Neighbor { extra, ..neighbor(node.ipv4(), protection, ns.cluster().bfd_ms) }
         });
-        let mut config = neighbours.fold(RouterConfig::new(routers_as(protection)), RouterConfig::neighbour);
+        let mut config = neighbors.fold(RouterConfig::new(routers_as(protection)), RouterConfig::neighbor);
         if protection.internal && router.software() == Software::Frr {
             // FRR has a separate limit for iBGP paths. Its default is one.
             config.extra = format!("router bgp {CLUSTER_AS}\n address-family ipv4 unicast\n  maximum-paths ibgp 16\n");
@@ -108,14 +108,14 @@ pub fn peer_name(ns: &TestNamespace<'_>, router: &Router) -> String {
     ns.prefixed(router.name())
 }
 
-/// A node as the neighbour of a router.
+/// A node as the neighbor of a router.
 #[must_use]
-pub fn neighbour(node: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Neighbour {
-    Neighbour {
+pub fn neighbor(node: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Neighbor {
+    Neighbor {
         hold_time: HOLD_TIME,
         graceful_restart: protection.graceful,
         bfd: protection.bfd.then(|| Bfd::each(bfd_ms, bfd_multiplier(bfd_ms))),
-        ..Neighbour::new(node, CLUSTER_AS)
+        ..Neighbor::new(node, CLUSTER_AS)
     }
 }
 
@@ -188,10 +188,10 @@ pub async fn wait_for_answers(router: &Router, probe: &Probe) -> Result<()> {
     .await
 }
 
-/// A router's session with a node. Fails if the router has no such neighbour.
+/// A router's session with a node. Fails if the router has no such neighbor.
 pub async fn session(router: &Router, node: &Node) -> Result<PeerSession> {
     let session = router.sessions().await?.into_iter().find(|session| session.peer == IpAddr::from(node.ipv4()));
-    session.with_context(|| format!("{} has no neighbour {}", router.name(), node.name()))
+    session.with_context(|| format!("{} has no neighbor {}", router.name(), node.name()))
 }
 
 /// A value that stays the same until the session ends. The next session has another value.
@@ -221,8 +221,7 @@ pub fn has_restart_bit(router: &Router, session: &PeerSession) -> Result<bool> {
             bit.with_context(|| format!("no rBit in {details}"))
         }
         _ => {
-            let theirs =
-                session.details.split("Neighbor capabilities").nth(1).context("no neighbour's capabilities")?;
+            let theirs = session.details.split("Neighbor capabilities").nth(1).context("no neighbor's capabilities")?;
             Ok(theirs.contains("Restart recovery"))
         }
     }

@@ -100,7 +100,7 @@ impl Row {
     }
 
     #[must_use]
-    pub fn labelled(mut self, key: &'static str, value: &'static str) -> Self {
+    pub fn labeled(mut self, key: &'static str, value: &'static str) -> Self {
         self.labels.insert(key, value);
         self
     }
@@ -373,8 +373,8 @@ mod tests {
         let served = shown(&[one], "True", "Assigned");
         let taken: Service =
             serde_json::from_value(json!({"status": {"loadBalancer": {"ingress": [{"ip": other}]}}})).unwrap();
-        let mut unlabelled = served.clone();
-        unlabelled.metadata.labels = None;
+        let mut unlabeled = served.clone();
+        unlabeled.metadata.labels = None;
         let mut unannotated = served.clone();
         unannotated.metadata.annotations = None;
         for (name, expected, service, is_fulfilled) in [
@@ -382,7 +382,7 @@ mod tests {
             ("other address", row("a").gets(other), &served, false),
             ("too few", row("a").gets("192.0.2.1,192.0.2.2"), &served, false),
             ("no status", row("a").gets(one), &bare, false),
-            ("no label", row("a").gets(one), &unlabelled, false),
+            ("no label", row("a").gets(one), &unlabeled, false),
             ("no record", row("a").gets(one), &unannotated, false),
             ("other reason", row("a").gets(one), &shown(&[one], "True", "AddressNotInEip"), false),
             (

@@ -73,7 +73,7 @@ impl ArpAnswers {
 /// Sends ARP requests for `ip` from an interface of a namespace. Blocks until the last window ends.
 ///
 /// The requests contain the interface's MAC address and its first IPv4 address, as those of any client. So hosts learn
-/// the client's address, and the client's kernel updates its neighbour table. Fails if the interface does not exist or
+/// the client's address, and the client's kernel updates its neighbor table. Fails if the interface does not exist or
 /// is down.
 pub fn ask(netns: &Netns, interface: &str, ip: Ipv4Addr, query: ArpQuery) -> io::Result<ArpAnswers> {
     netns.run(|| ask_here(interface, ip, query))?

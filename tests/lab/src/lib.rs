@@ -60,7 +60,7 @@ pub use daemon::Daemon;
 pub use netns::Netns;
 pub use network::Network;
 pub use node::Node;
-pub use router::{Bfd, BfdPeer, Neighbour, Router, RouterConfig, Software};
+pub use router::{Bfd, BfdPeer, Neighbor, Router, RouterConfig, Software};
 pub use sandbox::{Lifetime, Sandbox};
 pub use site::Site;
 pub use spec::{ProxyMode, RouterSpec, SiteSpec};

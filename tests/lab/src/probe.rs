@@ -3,7 +3,7 @@
 //! Each attempt uses its own socket and sends one request. Attempts can overlap.
 //!
 //! The **outage** is the longest time between two answers. The start times of attempts are not used. While the client's
-//! kernel resolves the neighbour, it delays SYNs, and those attempts must not shorten the outage.
+//! kernel resolves the neighbor, it delays SYNs, and those attempts must not shorten the outage.
 
 mod attempt;
 mod lost_syn;

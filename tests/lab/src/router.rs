@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::{Context, Result, bail};
 
 pub use self::changes::{RouteChange, RouteWatch};
-pub use self::describe::{Bfd, BfdPeer, Neighbour, RouterConfig, Software};
+pub use self::describe::{Bfd, BfdPeer, Neighbor, RouterConfig, Software};
 pub use self::shown::{BfdSession, KernelRoute, NextHop, PeerSession, RoutePath};
 pub use self::start_error::StartError;
 use crate::control_plane::log_directory;
@@ -183,7 +183,7 @@ impl Router {
         fs::read_to_string(&log).with_context(|| log.display().to_string())
     }
 
-    /// The sessions with all configured neighbours.
+    /// The sessions with all configured neighbors.
     pub async fn sessions(&self) -> Result<Vec<PeerSession>> {
         match self.software {
             Software::Frr => frr::sessions(&frr::ask(&self.directory(), "bgpd", frr::SESSIONS).await?),
@@ -193,13 +193,13 @@ impl Router {
         }
     }
 
-    /// Waits until the session with this neighbour is established.
+    /// Waits until the session with this neighbor is established.
     pub async fn established(&self, peer: impl Into<std::net::IpAddr>) -> Result<PeerSession> {
         let peer = peer.into();
         wait_for(PATIENCE, &format!("{}'s session with {peer}", self.name()), || async {
             let all = self.sessions().await?;
             let session = all.into_iter().find(|session| session.peer == peer);
-            let session = session.with_context(|| format!("{} has no neighbour {peer}", self.name()))?;
+            let session = session.with_context(|| format!("{} has no neighbor {peer}", self.name()))?;
             if !session.is_established {
                 bail!("the state is {}", session.state);
             }

@@ -12,7 +12,7 @@ use super::routers::Routers;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
 use crate::cause::Remark;
-use crate::judge::{Judge, Judgement};
+use crate::judge::{Judge, Judgment};
 use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
@@ -65,23 +65,23 @@ pub(super) fn select_routes<'v>(
 
     let mut selection = Selection::default();
     for vip in vips {
-        let judgement = match judge.judge(vip) {
-            Ok(judgement) => judgement,
+        let judgment = match judge.judge(vip) {
+            Ok(judgment) => judgment,
             Err(cause) => {
                 selection.withheld.insert(vip.address, cause);
                 continue;
             }
         };
-        let eip = judgement.eip;
+        let eip = judgment.eip;
         let family = IpFamily::of(vip.address);
         let facts = facts_by_eip.entry((Arc::as_ptr(eip), family)).or_insert_with(|| inputs.eip_facts(eip, family));
 
-        let may_be_unannounced = judgement.nodes.is_empty() || !facts.has_session;
-        if may_be_unannounced && reports_for(&judgement.nodes_passing_most_rules(), vip.address, &candidates, view) {
+        let may_be_unannounced = judgment.nodes.is_empty() || !facts.has_session;
+        if may_be_unannounced && reports_for(&judgment.nodes_passing_most_rules(), vip.address, &candidates, view) {
             selection.reported.insert(vip.address);
         }
 
-        match inputs.route_for(vip, judgement, facts) {
+        match inputs.route_for(vip, judgment, facts) {
             Ok(route) => {
                 selection.routes.insert(vip.address, route);
             }
@@ -162,14 +162,14 @@ impl<'a> Inputs<'a> {
     }
 
     /// Fails if this node cannot advertise the vip, or must wait before it does.
-    fn check_ready(&self, vip: &Vip<'_>, judgement: &Judgement<'_>, facts: &EipFacts) -> Result<(), WithholdCause> {
-        if let Some(cause) = judgement.why_withheld() {
+    fn check_ready(&self, vip: &Vip<'_>, judgment: &Judgment<'_>, facts: &EipFacts) -> Result<(), WithholdCause> {
+        if let Some(cause) = judgment.why_withheld() {
             return Err(cause);
         }
         if !facts.has_session {
-            return Err(WithholdCause::NoBgpPeer { eip: judgement.eip.name.clone() });
+            return Err(WithholdCause::NoBgpPeer { eip: judgment.eip.name.clone() });
         }
-        if self.waits_after_boot(vip.address, &judgement.nodes, &facts.served_by) {
+        if self.waits_after_boot(vip.address, &judgment.nodes, &facts.served_by) {
             return Err(WithholdCause::NodeBooting);
         }
         if self.memory.waits_for_kube_proxy(vip.address) {
@@ -179,11 +179,11 @@ impl<'a> Inputs<'a> {
     }
 
     /// The error is the reason why this node does not advertise the vip.
-    fn route_for(&self, vip: &Vip<'_>, judgement: Judgement<'_>, facts: &EipFacts) -> Result<VipRoute, WithholdCause> {
-        self.check_ready(vip, &judgement, facts)?;
+    fn route_for(&self, vip: &Vip<'_>, judgment: Judgment<'_>, facts: &EipFacts) -> Result<VipRoute, WithholdCause> {
+        self.check_ready(vip, &judgment, facts)?;
         let Self { view, candidates, .. } = *self;
         let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
-        let Judgement { eip, nodes, mut remarks, .. } = judgement;
+        let Judgment { eip, nodes, mut remarks, .. } = judgment;
 
         // A route that this node leaves to better nodes stays until its graceful shutdown has ended.
         let mut withdraw_at = None;

@@ -29,7 +29,7 @@ impl End {
         self.driver.set(BTreeMap::from([("peer".to_owned(), (path, Setup { config }))]));
     }
 
-    /// Waits until the status fulfils the condition.
+    /// Waits until the status fulfills the condition.
     async fn reaches(&mut self, what: &str, is_so: impl Fn(BfdState, &Status) -> bool) -> Status {
         let deadline = tokio::time::Instant::now() + TIMEOUT;
         loop {

@@ -222,7 +222,7 @@ fn no_eip_offers_itself() {
     let cluster = objects(&[
         web("", "", ""),
         eip("elsewhere", "10.0.0.0/24", ", namespaces: [other]"),
-        eip("labelled", "10.0.1.0/24", ", serviceSelector: {matchLabels: {tier: edge}}"),
+        eip("labeled", "10.0.1.0/24", ", serviceSelector: {matchLabels: {tier: edge}}"),
         eip("quiet", "10.0.3.0/24", ", autoAssign: false"),
     ]);
     insta::assert_snapshot!(page(&cluster));

@@ -39,7 +39,7 @@ fn each_eip_is_listed_in_the_order_of_the_search() {
         eip("c-disabled", "10.0.2.0/30").for_namespace("n").with(|e| e.disabled = true),
         eip("default", "10.0.3.0/30").default_eip(),
         eip("elsewhere", "10.0.4.0/30").for_namespace("m"),
-        eip("labelled", "10.0.5.0/30").with(|e| {
+        eip("labeled", "10.0.5.0/30").with(|e| {
             e.service_selector = Some(Selector::labels([("tier".to_owned(), "edge".to_owned())].into()));
         }),
         eip("plain", "10.0.6.0/30"),
@@ -55,7 +55,7 @@ fn each_eip_is_listed_in_the_order_of_the_search() {
             "default Default 0/4 AfterOffer Bound",
             "plain Open 0/4 AfterOffer Bound",
             "elsewhere - 0/4 OtherNamespaces",
-            "labelled - 0/4 OtherServices",
+            "labeled - 0/4 OtherServices",
             "quiet - 0/4 OnRequestOnly",
         ]
     );
@@ -161,7 +161,7 @@ fn rule_that_selects_the_service_is_reported() {
 }
 
 #[test]
-fn contended_status_is_recognised_by_its_condition() {
+fn contended_status_is_recognized_by_its_condition() {
     let pool = eip("a", "10.0.0.1-10.0.0.4").default_eip();
     let contended = with_reason(service("n/s"), "WritesReverted", 1);
     let explained = explained(&snapshot(&[pool], &[contended]), "n/s");

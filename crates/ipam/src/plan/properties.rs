@@ -193,12 +193,12 @@ fn was_assigned_alone(service: &Service) -> bool {
     service.condition(ADDRESS_ASSIGNED).is_some_and(|c| c.reason == "Assigned")
 }
 
-/// 6. Disabling, shrinking, re-prioritising or re-binding an Eip moves no Service.
+/// 6. Disabling, shrinking, re-prioritizing or re-binding an Eip moves no Service.
 fn eips_do_not_move_addresses(planner: Planner, snapshot: &Snapshot) -> Result<(), String> {
     let settled = after_plan(snapshot, &planner(snapshot));
     let changes: [EipChange; 9] = [
         ("disabled", |e| e.disabled = true),
-        ("re-prioritised", |e| e.priority = 100 - e.priority),
+        ("re-prioritized", |e| e.priority = 100 - e.priority),
         ("re-bound", |e| {
             e.namespaces.insert("elsewhere".into());
             e.enforce_selectors = true;

@@ -136,7 +136,7 @@ fn request_goes_to_the_eip_with_the_address() {
 
 #[test]
 fn bound_eips_come_before_the_default() {
-    let labelled = |s: Service, tier: &str| s.with(|s| s.labels = [("tier", tier)].into());
+    let labeled = |s: Service, tier: &str| s.with(|s| s.labels = [("tier", tier)].into());
     let selector = || Some(Selector::labels([("tier".to_owned(), "edge".to_owned())].into()));
     let eips = [
         eip("default", "10.0.0.0/24").default_eip(),
@@ -149,12 +149,12 @@ fn bound_eips_come_before_the_default() {
     ];
     assert_eq!(given(&eips, service("n/s")), "10.0.1.0");
     assert_eq!(
-        given(&eips, labelled(service("n/s"), "edge")),
+        given(&eips, labeled(service("n/s"), "edge")),
         "10.0.2.0",
         "among several bound Eips, the one with the smallest priority"
     );
-    assert_eq!(given(&eips, labelled(service("m/s"), "edge")), "10.0.3.0");
-    assert_eq!(given(&eips, labelled(service("m/s"), "core")), "10.0.0.0", "both bindings must hold");
+    assert_eq!(given(&eips, labeled(service("m/s"), "edge")), "10.0.3.0");
+    assert_eq!(given(&eips, labeled(service("m/s"), "core")), "10.0.0.0", "both bindings must hold");
     assert_eq!(given(&eips, service("x/s")), "10.0.0.0");
 }
 

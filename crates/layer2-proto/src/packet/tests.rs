@@ -100,7 +100,7 @@ fn captured_requests_are_read() {
 
 /// What each captured frame says: who has an address, and who requests one.
 #[test]
-fn claims_and_requests_are_recognised() {
+fn claims_and_requests_are_recognized() {
     let (here_v4, there_v4, here_v6, there_v6): (IpAddr, IpAddr, IpAddr, IpAddr) =
         (HERE_V4.into(), THERE_V4.into(), HERE_V6.into(), THERE_V6.into());
     let rows: [(&[u8], Option<IpAddr>, Option<IpAddr>); 8] = [

@@ -270,7 +270,7 @@ fn a_speaker_that_ends_leaves_its_routes_unless_it_is_drained_and_other_nodes_ha
         [(false, false, 0..1, true), (true, false, 5000..6001, false), (true, true, 0..1, true)]
     {
         let mut cluster = (0..).map(|seed| cluster(seed, Bug::None)).find(|one| one.vips.contains(&vip)).unwrap();
-        // No node withdraws a route in favour of a booting node.
+        // No node withdraws a route in favor of a booting node.
         cluster.run(15_000);
         for node in cluster.all() {
             cluster.fault(Fault::Drain(node, if node == 0 { is_drained } else { is_last }));

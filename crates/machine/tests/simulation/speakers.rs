@@ -68,7 +68,7 @@ struct Lan {
     now: Timestamp,
     speakers: Vec<Speaker>,
     /// How often a speaker has defended a vip.
-    defences: usize,
+    defenses: usize,
     /// How often a speaker has announced vips again.
     announcements: usize,
     decisions: usize,
@@ -93,7 +93,7 @@ impl Lan {
             speaker
         };
         let speakers = (0..nodes).map(speaker).collect();
-        let mut lan = Self { now, speakers, defences: 0, announcements: 0, decisions: 0, can_send: true };
+        let mut lan = Self { now, speakers, defenses: 0, announcements: 0, decisions: 0, can_send: true };
         lan.show(snapshot);
         lan
     }
@@ -127,7 +127,7 @@ impl Lan {
                             self.speakers[n].handle_input(self.now, host);
                         }
                         Output::CloseBgp { .. } => self.speakers[n].handle_input(self.now, Input::BgpClosed),
-                        Output::Defend(..) => self.defences += 1,
+                        Output::Defend(..) => self.defenses += 1,
                         Output::Announce(..) => self.announcements += 1,
                         Output::Decided(_) => self.decisions += 1,
                         _ => {}
@@ -266,7 +266,7 @@ fn a_vip_is_defended_once_in_ten_seconds() {
         lan.speakers[0].handle_input(lan.now, claimed);
         lan.run(Duration::from_millis(100), |_| {});
     }
-    assert_eq!(lan.defences, 3, "in 25 seconds");
+    assert_eq!(lan.defenses, 3, "in 25 seconds");
     assert_eq!(lan.answering(vip(0)), [0].into());
 }
 

@@ -24,7 +24,7 @@ fn daemon_set_of(namespace: &str, name: &str, labels: Value, container: Value) -
 
 /// The objects are those of the official manifests and charts: MetalLB 0.16, kube-vip 1.2, PureLB 0.16.
 #[test]
-fn daemon_sets_of_other_load_balancers_are_recognised() {
+fn daemon_sets_of_other_load_balancers_are_recognized() {
     let metallb =
         |name, labels, args| daemon_set_of("metallb-system", name, labels, json!({"name": "speaker", "args": args}));
     let manifest = || json!({"app": "metallb", "component": "speaker"});
@@ -89,7 +89,7 @@ fn daemon_sets_of_other_load_balancers_are_recognised() {
 }
 
 #[test]
-fn kube_vip_is_recognised_by_a_recent_lease() {
+fn kube_vip_is_recognized_by_a_recent_lease() {
     let lease = |spec| -> Lease {
         let metadata = json!({"namespace": "kube-system", "name": KUBE_VIP_LEASE});
         serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap()
@@ -115,7 +115,7 @@ fn cilium_counts_only_if_it_gives_addresses() {
         ..ObjectMeta::default()
     };
     let open = || json!({"blocks": [{"cidr": "10.0.10.0/24"}]});
-    let selecting = || json!({"blocks": [], "serviceSelector": {"matchLabels": {"colour": "blue"}}});
+    let selecting = || json!({"blocks": [], "serviceSelector": {"matchLabels": {"color": "blue"}}});
     let found = |serves_classless| Some((Product::Cilium, "DaemonSet kube-system/cilium", serves_classless));
     let lb_ipam = ("default-lb-service-ipam", "lbipam");
     for (what, config, pools, want) in [

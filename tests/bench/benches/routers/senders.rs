@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ironlb_bench::row;
 use ironlb_lab::router::PeerSession;
-use ironlb_lab::{Neighbour, Network, Router, RouterConfig};
+use ironlb_lab::{Neighbor, Network, Router, RouterConfig};
 
 use crate::sender::{ASN, Sender, memory};
 use crate::{ROUTES, mrt, prefixes};
@@ -66,8 +66,8 @@ pub(crate) async fn compare(network: &Network) -> Result<bool> {
         added <= MEMORY_LIMIT,
     );
 
-    let neighbour = || Neighbour { hold_time: 90, ..Neighbour::new(receiver.ipv4(), ASN[1]) };
-    gobgp.start(RouterConfig::new(ASN[0]).neighbour(neighbour())).await?;
+    let neighbor = || Neighbor { hold_time: 90, ..Neighbor::new(receiver.ipv4(), ASN[1]) };
+    gobgp.start(RouterConfig::new(ASN[0]).neighbor(neighbor())).await?;
     let file = std::path::Path::new("/run/lab/routes.mrt");
     // GoBGP 3.10's command ends before it has loaded the last hundreds of routes (measured). So the file ends with
     // routes that GoBGP already has.
@@ -76,7 +76,7 @@ pub(crate) async fn compare(network: &Network) -> Result<bool> {
     gobgp.run_command(&["mrt", "inject", "global", &file.display().to_string()]).await?;
     let own_routes = prefixes(ROUTES).map(|address| format!("{address}/32"));
     let config = own_routes.fold(RouterConfig::new(ASN[0]), |config, prefix| config.originate(&prefix));
-    bird.start(config.neighbour(neighbour())).await?;
+    bird.start(config.neighbor(neighbor())).await?;
 
     let ironlb = cost(receiver, own, sender.id()).await.context("ironlb")?;
     let others = [
@@ -124,10 +124,10 @@ async fn cost(receiver: &Router, sender: IpAddr, process: u32) -> Result<Cost> {
     Ok(Cost { time: times.into_iter().min().context("a round")?, memory })
 }
 
-/// Restarts the router with one neighbour. It does not write routes to the kernel, because this would be measured, too.
+/// Restarts the router with one neighbor. It does not write routes to the kernel, because this would be measured, too.
 async fn listen(receiver: &Router, sender: IpAddr) -> Result<()> {
-    let neighbour = Neighbour { hold_time: 90, extra: "disabled;".to_owned(), ..Neighbour::new(sender, ASN[0]) };
-    receiver.start(RouterConfig::new(ASN[1]).neighbour(neighbour)).await?;
+    let neighbor = Neighbor { hold_time: 90, extra: "disabled;".to_owned(), ..Neighbor::new(sender, ASN[0]) };
+    receiver.start(RouterConfig::new(ASN[1]).neighbor(neighbor)).await?;
     receiver.run_command(&["disable", "kernel_ipv4"]).await?;
     receiver.run_command(&["enable", "n1"]).await.map(drop)
 }

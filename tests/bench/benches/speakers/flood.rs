@@ -59,7 +59,7 @@ pub(crate) async fn floods(site: &mut Site, vips: &[IpAddr]) -> Result<bool> {
     for (what, protocol, frames, limit) in [
         ("ARP requests", Protocol::Arp, requests(vip.into(), 1), ANSWERS),
         ("ARP requests of 10,000 hosts", Protocol::Arp, requests(vip.into(), 10_000), ANSWERS_WITHOUT_FILTER),
-        ("Neighbour Solicitations", Protocol::Ndp, requests(vip6, 1), ANSWERS),
+        ("Neighbor Solicitations", Protocol::Ndp, requests(vip6, 1), ANSWERS),
         ("hellos of a node", Protocol::Hello, hellos(node.name(), mac, &keys)?, ANSWERS),
     ] {
         passed &= flood(site, vip, what, (index, protocol), &frames, limit)?;

@@ -138,18 +138,18 @@ fn neighbors() -> Vec<Row> {
         peer(name, json!({"conf": {"neighborAddress": text, "peerAs": 64513}}), expect)
     };
     vec![
-        address("an IPv4 neighbour", "192.0.2.1", Expect::Accept),
-        address("an IPv6 neighbour", "2001:db8::1", Expect::Accept),
-        address("a link-local neighbour with its interface", "fe80::1%eth0", Expect::Accept),
-        peer("an unnumbered neighbour", json!({"conf": {"neighborInterface": "eth0", "peerAs": 1}}), Expect::Accept),
-        peer("no neighbour at all, which becomes a condition", json!({"conf": {"peerAs": 1}}), Expect::Accept),
-        peer("a bad neighbour with the old field name", json!({"config": {"neighborAddress": "r1"}}), Expect::Accept),
-        address("an empty neighbour", "", NEIGHBOR),
-        address("a name for a neighbour", "router.example", NEIGHBOR),
-        address("a neighbour with a port", "192.0.2.1:179", NEIGHBOR),
-        address("a neighbour with a prefix length", "192.0.2.1/24", NEIGHBOR),
-        address("a neighbour with an empty interface", "fe80::1%", NEIGHBOR),
-        address("an interface for a neighbour", "%eth0", NEIGHBOR),
+        address("an IPv4 neighbor", "192.0.2.1", Expect::Accept),
+        address("an IPv6 neighbor", "2001:db8::1", Expect::Accept),
+        address("a link-local neighbor with its interface", "fe80::1%eth0", Expect::Accept),
+        peer("an unnumbered neighbor", json!({"conf": {"neighborInterface": "eth0", "peerAs": 1}}), Expect::Accept),
+        peer("no neighbor at all, which becomes a condition", json!({"conf": {"peerAs": 1}}), Expect::Accept),
+        peer("a bad neighbor with the old field name", json!({"config": {"neighborAddress": "r1"}}), Expect::Accept),
+        address("an empty neighbor", "", NEIGHBOR),
+        address("a name for a neighbor", "router.example", NEIGHBOR),
+        address("a neighbor with a port", "192.0.2.1:179", NEIGHBOR),
+        address("a neighbor with a prefix length", "192.0.2.1/24", NEIGHBOR),
+        address("a neighbor with an empty interface", "fe80::1%", NEIGHBOR),
+        address("an interface for a neighbor", "%eth0", NEIGHBOR),
     ]
 }
 

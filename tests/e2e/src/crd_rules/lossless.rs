@@ -63,8 +63,8 @@ async fn keeps_everything(server: &Server, report: &mut Report, kind: &str) -> a
     done(server.apply(&old, &applied).await?)?;
     both(server, report, &wanted, [&old, &new], "server-side apply through v1alpha1").await?;
 
-    let labelled = json!({"metadata": {"labels": {"a": "b"}}});
-    done(server.merge(&old, NAME, &labelled).await?)?;
+    let labeled = json!({"metadata": {"labels": {"a": "b"}}});
+    done(server.merge(&old, NAME, &labeled).await?)?;
     both(server, report, &wanted, [&old, &new], "label through v1alpha1").await
 }
 

@@ -1,4 +1,4 @@
-//! Objects that are older than a rule. Their status can be written. They can be labelled, changed, corrected and
+//! Objects that are older than a rule. Their status can be written. They can be labeled, changed, corrected and
 //! deleted. New objects with the same fault are refused.
 
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use anyhow::{Context, Result, ensure};
-use ironlb_lab::{Neighbour, Node, Router, RouterConfig, wait_for};
+use ironlb_lab::{Neighbor, Node, Router, RouterConfig, wait_for};
 use serde_json::{Value, json};
 
 use super::bgp_routes::{count, paths, pool};
@@ -30,16 +30,16 @@ pub(super) async fn start_sessions(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     let (frr, bird) = (site.router(1), site.router(2));
     let nodes = site.nodes();
-    let both = |address: IpAddr| Neighbour {
+    let both = |address: IpAddr| Neighbor {
         ipv4: true,
         ipv6: true,
         hold_time: HOLD_TIME,
-        ..Neighbour::new(address, CLUSTER_AS)
+        ..Neighbor::new(address, CLUSTER_AS)
     };
     let global = nodes.iter().map(|node| both(node.ipv6().into()));
-    frr.start(global.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbour)).await?;
+    frr.start(global.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbor)).await?;
     let near = nodes.iter().map(|node| both(link_local(node.ipv4()).into()));
-    bird.start(near.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbour)).await?;
+    bird.start(near.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbor)).await?;
 
     ns.apply(&fabric::object(ns, "BgpConf", "default", json!({"as": CLUSTER_AS}))).await?;
     let by_global = json!({"peerAs": ROUTERS_AS, "neighborAddress": frr.ipv6()});

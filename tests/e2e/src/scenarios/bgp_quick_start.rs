@@ -10,7 +10,7 @@ use ironlb_api::names::condition;
 use ironlb_api::{BgpConf, BgpPeer, Speaker};
 use ironlb_lab::probe::Report;
 use ironlb_lab::router::{KernelRoute, NextHop};
-use ironlb_lab::{Neighbour, Router, RouterConfig, wait_for};
+use ironlb_lab::{Neighbor, Router, RouterConfig, wait_for};
 use kube::api::{Api, ListParams};
 use serde_json::json;
 
@@ -84,11 +84,11 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     .await
 }
 
-/// A router with every node as a neighbour.
+/// A router with every node as a neighbor.
 fn config(cluster: &TestCluster) -> RouterConfig {
     let nodes = cluster.site.nodes().iter();
     nodes.fold(RouterConfig::new(ROUTER), |config, node| {
-        config.neighbour(Neighbour { port: CLUSTER.1, ..Neighbour::new(node.ipv4(), CLUSTER.0) })
+        config.neighbor(Neighbor { port: CLUSTER.1, ..Neighbor::new(node.ipv4(), CLUSTER.0) })
     })
 }
 

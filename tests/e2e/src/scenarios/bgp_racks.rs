@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use anyhow::{Context, Result, ensure};
 use ironlb_api::names::{annotation, condition};
 use ironlb_api::{BgpPeer, Speaker, SpeakerStatus};
-use ironlb_lab::{Neighbour, Node, Router, RouterConfig, wait_for};
+use ironlb_lab::{Neighbor, Node, Router, RouterConfig, wait_for};
 use kube::api::Api;
 use serde_json::json;
 
@@ -106,8 +106,8 @@ async fn begin(ns: &TestNamespace<'_>, nodes: &[RackNode<'_>]) -> Result<()> {
     for (router, asn) in [(site.router(1), ROUTERS_AS), (site.router(2), BIRD_AS)] {
         let mut config = RouterConfig::new(asn);
         for node in nodes {
-            let neighbour = fabric::neighbour(node.source, Protection::BFD, bfd_ms);
-            config = config.neighbour(Neighbour { password: Some(PASSWORD.to_owned()), ..neighbour });
+            let neighbor = fabric::neighbor(node.source, Protection::BFD, bfd_ms);
+            config = config.neighbor(Neighbor { password: Some(PASSWORD.to_owned()), ..neighbor });
         }
         router.start(config).await?;
     }

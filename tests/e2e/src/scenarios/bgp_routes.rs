@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_lab::router::{NextHop, RoutePath};
-use ironlb_lab::{Neighbour, Router, RouterConfig, wait_for};
+use ironlb_lab::{Neighbor, Router, RouterConfig, wait_for};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Api, ListParams};
 use serde_json::{Value, json};
@@ -136,7 +136,7 @@ async fn attributes(ns: &TestNamespace<'_>) -> Result<()> {
     gone(ns, vip).await
 }
 
-/// The neighbours of a router, and how often each session came up.
+/// The neighbors of a router, and how often each session came up.
 async fn prefixes_and_states(router: &Router) -> Result<BTreeMap<IpAddr, Value>> {
     let sessions = router.sessions().await?;
     let ups = sessions.into_iter().map(|session| {
@@ -408,9 +408,8 @@ async fn check_discards(ns: &TestNamespace<'_>) -> Result<()> {
 async fn on_behalf(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
     let site = &ns.cluster().site;
     let (frr, first) = (site.router(1), site.node(1));
-    let neighbour =
-        Neighbour { hold_time: fabric::HOLD_TIME, add_path: true, ..Neighbour::new(first.ipv4(), CLUSTER_AS) };
-    frr.start(RouterConfig::new(ROUTERS_AS).neighbour(neighbour)).await?;
+    let neighbor = Neighbor { hold_time: fabric::HOLD_TIME, add_path: true, ..Neighbor::new(first.ipv4(), CLUSTER_AS) };
+    frr.start(RouterConfig::new(ROUTERS_AS).neighbor(neighbor)).await?;
     let family = json!({"config": {"family": {"afi": "AFI_IP", "safi": "SAFI_UNICAST"}, "enabled": true},
                         "addPaths": {"config": {"sendMax": 10}}});
     let spec = json!({

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use ironlb_api::names::condition;
 use ironlb_api::{BgpConf, BgpPeer, SpeakerSession};
 use ironlb_lab::router::RoutePath;
-use ironlb_lab::{Neighbour, Node, Router, RouterConfig, wait_for};
+use ironlb_lab::{Neighbor, Node, Router, RouterConfig, wait_for};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::Api;
 use serde_json::{Value, json};
@@ -103,20 +103,20 @@ async fn begin(ns: &TestNamespace<'_>) -> Result<()> {
     label(ns, &nodes[0], &[&format!("{EDGE}=yes")]).await?;
 
     let east = nodes.last().context("a node")?;
-    let plain = |node: &Node| Neighbour { port: PORT, hold_time: HOLD_TIME, ..Neighbour::new(node.ipv4(), CLUSTER_AS) };
+    let plain = |node: &Node| Neighbor { port: PORT, hold_time: HOLD_TIME, ..Neighbor::new(node.ipv4(), CLUSTER_AS) };
     // Accepts each AS number, because one node belongs to another rack.
-    let signed = |node: &Node| Neighbour {
+    let signed = |node: &Node| Neighbor {
         password: Some("first".to_owned()),
         extra: if node.name() == east.name() { "remote-as external".to_owned() } else { String::new() },
         ..plain(node)
     };
-    let waiting = |node: &Node| Neighbour {
+    let waiting = |node: &Node| Neighbor {
         passive: true,
         asn: if node.name() == east.name() { EAST_AS } else { CLUSTER_AS },
         ..plain(node)
     };
-    frr.start(nodes.iter().map(signed).fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbour)).await?;
-    bird.start(nodes.iter().map(waiting).fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbour)).await?;
+    frr.start(nodes.iter().map(signed).fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbor)).await?;
+    bird.start(nodes.iter().map(waiting).fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbor)).await?;
 
     conf_of_cluster(ns, json!({"listenPort": 179, "routerId": "192.0.2.1"})).await?;
     let timers = json!({"config": {"holdTime": HOLD_TIME.to_string(), "connectRetry": "1"}});
@@ -245,8 +245,7 @@ async fn labels(ns: &TestNamespace<'_>) -> Result<()> {
     .await?;
     wait_for(PATIENCE, "the session of a node that is not selected any more to end", || async {
         let sessions = bird.sessions().await?;
-        let session =
-            sessions.into_iter().find(|session| session.peer == middle.ipv4()).context("no such neighbour")?;
+        let session = sessions.into_iter().find(|session| session.peer == middle.ipv4()).context("no such neighbor")?;
         Ok((!session.is_established).then_some(()))
     })
     .await

@@ -43,7 +43,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         &advice,
         &["A test in a pod would bypass that path", "WARNING GracefulRestartDisabled", "WARNING AffinityBehindEcmp"],
     )?;
-    ensure!(!advice.contains('\u{1b}'), "colour without a terminal: {advice:?}");
+    ensure!(!advice.contains('\u{1b}'), "color without a terminal: {advice:?}");
     let on_terminal = format!(
         "script -qec 'kubectl -n {NAMESPACE} exec -it deployment/ironlb-controller -- ironlb doctor' /dev/null"
     );

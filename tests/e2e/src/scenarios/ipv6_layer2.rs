@@ -12,7 +12,7 @@ use crate::row;
 use crate::runner::Scenario;
 use crate::{manifests, owner, web};
 
-/// Clients find the IPv6 address by Neighbour Discovery.
+/// Clients find the IPv6 address by Neighbor Discovery.
 pub const SCENARIO: Scenario = Scenario {
     name: "ipv6-layer2",
     shows: "clients reach a Service at its IPv4 and its IPv6 address, also after another node has taken both",

@@ -42,7 +42,7 @@ async fn reservations(ns: &TestNamespace<'_>) -> Result<()> {
     ];
     // Services without a reservation come first. They get no reserved address.
     row::apply_and_check(ns, &others).await?;
-    let gold = from("gold").labelled("tier", "gold").gets("10.208.0.2");
+    let gold = from("gold").labeled("tier", "gold").gets("10.208.0.2");
     row::apply_and_check(ns, &[gold, by_name.clone()]).await?;
     ns.kubectl(&["delete", "service", "by-name"]).await?;
     row::check(ns, &others).await?;

@@ -71,7 +71,7 @@ async fn without_cluster_nic(ns: &TestNamespace<'_>) -> Result<()> {
     site.cable(old.name(), false)?;
     let new = named_owner(old.name()).await?;
     web::wait_until_forwarded(ns, &site.netns(CLIENT), (vip, 80).into()).await?;
-    let used = site.netns(CLIENT).exec(&["ip", "neighbour", "show", &vip.to_string()]).await?;
+    let used = site.netns(CLIENT).exec(&["ip", "neighbor", "show", &vip.to_string()]).await?;
     let nic = new.netns().exec(&["ip", "-brief", "link", "show", SECOND_NIC]).await?;
     let mac = nic.split_whitespace().nth(2).unwrap_or("no MAC address");
     ensure!(used.contains(mac), "the Service names {} with {mac}, and the client uses {used}", new.name());

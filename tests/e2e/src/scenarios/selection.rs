@@ -20,7 +20,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
-    for (namespace, labels) in [("team", &[][..]), ("blue", &[("colour", "blue")]), ("ranked", &[]), ("manual", &[])] {
+    for (namespace, labels) in [("team", &[][..]), ("blue", &[("color", "blue")]), ("ranked", &[]), ("manual", &[])] {
         ns.add_namespace(namespace, labels).await?;
     }
     eips(ns).await?;
@@ -57,7 +57,7 @@ async fn eips(ns: &TestNamespace<'_>) -> Result<()> {
         ("sixty-four", json!({"address": "fd00:201:64::/64"})),
         ("twenty", json!({"address": "3fff::/20"})),
         ("of-team", json!({"address": "10.201.6.0/30", "namespaces": within("team")})),
-        ("of-blue", json!({"address": "10.201.7.0/30", "namespaceSelector": {"colour": "blue"}})),
+        ("of-blue", json!({"address": "10.201.7.0/30", "namespaceSelector": {"color": "blue"}})),
         ("of-gold", json!({"address": "10.201.8.0/30", "serviceSelector": {"matchLabels": {"tier": "gold"}}})),
         ("strict", json!({"address": "10.201.9.0/30", "namespaces": within("team"), "enforceSelectors": true})),
         ("rank-b", json!({"address": "10.201.10.1", "namespaces": within("ranked"), "priority": 1})),
@@ -157,8 +157,8 @@ fn pools() -> Vec<Row> {
 fn bound() -> Vec<Row> {
     vec![
         row("of-namespace").in_namespace("team").gets("10.201.6.0"),
-        row("of-labelled-namespace").in_namespace("blue").gets("10.201.7.0"),
-        row("of-labels").labelled("tier", "gold").gets("10.201.8.0"),
+        row("of-labeled-namespace").in_namespace("blue").gets("10.201.7.0"),
+        row("of-labels").labeled("tier", "gold").gets("10.201.8.0"),
         // Other Services can still request such an Eip by name, unless `enforceSelectors` is set.
         row("outsider-by-name").eip(&named("of-team")).requests("10.201.6.3").gets("10.201.6.3"),
         row("outsider-enforced").eip(&named("strict")).waits("NoMatchingEip", &[&named("strict")]),

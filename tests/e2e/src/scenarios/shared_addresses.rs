@@ -55,7 +55,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         third.clone(),
         twin.clone().waits("AddressTaken", &[CLUSTER, by_first, "80/TCP"]),
         local.clone().waits("AddressTaken", &[CLUSTER, by_first, "externalTrafficPolicy"]),
-        asks("neighbour", NAMESPACE, "TCP", 443).has(NAMESPACE, "Shared", &["shared-addresses/namesake"]),
+        asks("neighbor", NAMESPACE, "TCP", 443).has(NAMESPACE, "Shared", &["shared-addresses/namesake"]),
         asks("other-namespace", NAMESPACE, "TCP", 443)
             .in_namespace("other")
             .waits("AddressTaken", &[NAMESPACE, HIDDEN, "within a namespace"]),

@@ -1,4 +1,4 @@
-//! ironlb and MetalLB in one cluster. ironlb recognises MetalLB by its DaemonSet. No pod of MetalLB runs, so only
+//! ironlb and MetalLB in one cluster. ironlb recognizes MetalLB by its DaemonSet. No pod of MetalLB runs, so only
 //! ironlb assigns addresses.
 
 use anyhow::Result;

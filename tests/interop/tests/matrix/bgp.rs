@@ -101,7 +101,7 @@ pub(crate) async fn come_up(network: &Network, report: &mut Report) -> Result<Sp
         let back = ["ip", "route", "add", "172.20.5.0/24", "via", "192.168.0.245"];
         router.netns().exec(&back).await?;
         let config =
-            rows(router).fold(RouterConfig::new(asn_of(router)), |all, row| all.neighbour(row.neighbour(router)));
+            rows(router).fold(RouterConfig::new(asn_of(router)), |all, row| all.neighbor(row.neighbor(router)));
         let [.., number] = router.ipv4().octets();
         let own = [format!("203.0.113.{number}/32"), format!("198.18.{number}.0/24")];
         router.start(own.iter().fold(config, |config, own| config.originate(own))).await
@@ -151,7 +151,7 @@ async fn is_up(speakers: &Speakers, router: &Router, row: Row) -> Result<()> {
         })
         .await?;
     }
-    // We receive and count the router's own route. GoBGP also sends routes from other neighbours.
+    // We receive and count the router's own route. GoBGP also sends routes from other neighbors.
     if row == Row::Ipv4 {
         let has_route = |status: &SessionStatus| status.received.values().sum::<u64>() > 0;
         speaker.reaches(&name, "with the router's own route", PATIENCE, has_route).await?;

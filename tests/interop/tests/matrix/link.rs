@@ -11,8 +11,8 @@ use ironlb_bgp::{Listener, Session, SessionStatus, Setup};
 use ironlb_bgp_proto::{Config, DownReason, FamilyConfig, RouterId, State};
 use ironlb_interop::Speaker;
 use ironlb_lab::netns::SWITCH;
-use ironlb_lab::{Neighbour, Netns, Network, PATIENCE, Router, RouterConfig, wait_for};
-use ironlb_model::{Asn, Distance, IpFamily, Neighbor, NextHop, Prefix, RouteAttributes, RouteKey, Routes};
+use ironlb_lab::{Neighbor, Netns, Network, PATIENCE, Router, RouterConfig, wait_for};
+use ironlb_model::{Asn, Distance, IpFamily, NextHop, Prefix, RouteAttributes, RouteKey, Routes};
 
 const OWN_AS: u32 = 65001;
 const PASSWORD: &str = "sesame";
@@ -53,7 +53,7 @@ pub(crate) async fn unnumbered(network: &Network) -> Result<()> {
     let speaker = Speaker::start(&network.host(1), false)?;
     let mut config = config(peer_as(frr), &IpFamily::ALL)?;
     config.extended_next_hop = true;
-    let mut session = Session::new(config, Neighbor::Interface("eth0".into()));
+    let mut session = Session::new(config, ironlb_model::Neighbor::Interface("eth0".into()));
     session.password = Some(PASSWORD.into());
     let listener = Some(Listener { port: 179, addresses: Vec::new() });
     speaker.configure(&Setup { listener, sessions: BTreeMap::from([("eth0".to_owned(), session)]) });
@@ -80,7 +80,7 @@ pub(crate) async fn link_local(network: &Network) -> Result<()> {
         let mut config = config(65000 + u32::from(other), &IpFamily::ALL)?;
         config.local_as = Asn::new(65000 + u32::from(own)).context("AS 0")?;
         config.router_id = RouterId::new(Ipv4Addr::new(192, 168, 0, own)).context("no identifier")?;
-        let neighbor = Neighbor::LinkLocal { address: address(other), interface: "eth0".into() };
+        let neighbor = ironlb_model::Neighbor::LinkLocal { address: address(other), interface: "eth0".into() };
         let session = Session {
             distance: Distance::Security(1),
             password: Some(PASSWORD.into()),
@@ -154,15 +154,15 @@ pub(crate) async fn discard_routes(network: &Network) -> Result<()> {
 /// may use another route.
 pub(crate) async fn lost(network: &Network) -> Result<()> {
     let [external, internal] = [network.router(2), network.router(1)];
-    let neighbour = || Neighbour::new(Ipv4Addr::new(192, 168, 0, 1), OWN_AS);
-    external.start(RouterConfig::new(peer_as(external)).neighbour(neighbour())).await?;
-    internal.start(RouterConfig::new(OWN_AS).neighbour(neighbour())).await?;
+    let neighbor = || Neighbor::new(Ipv4Addr::new(192, 168, 0, 1), OWN_AS);
+    external.start(RouterConfig::new(peer_as(external)).neighbor(neighbor())).await?;
+    internal.start(RouterConfig::new(OWN_AS).neighbor(neighbor())).await?;
     let speaker = Speaker::start(&network.host(1), false)?;
     let families = [IpFamily::V4];
     let mut inside = config(peer_as(internal), &families)?;
     inside.peer_as = Asn::new(OWN_AS).context("AS 0")?.into();
     let sessions = [(external, config(peer_as(external), &families)?), (internal, inside)].map(|(router, config)| {
-        (router.name().to_owned(), Session::new(config, Neighbor::Address(router.ipv4().into())))
+        (router.name().to_owned(), Session::new(config, ironlb_model::Neighbor::Address(router.ipv4().into())))
     });
     let listener = Some(Listener { port: 179, addresses: Vec::new() });
     speaker.configure(&Setup { listener, sessions: BTreeMap::from(sessions) });

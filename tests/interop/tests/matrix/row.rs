@@ -10,8 +10,8 @@ use anyhow::{Context, Result};
 use ironlb_bfd_proto::Interval;
 use ironlb_bgp::Session;
 use ironlb_bgp_proto::{BfdUse, Config, FamilyConfig, RestartConfig, RouterId};
-use ironlb_lab::{Bfd, Neighbour, Netns, Network, Router, Software};
-use ironlb_model::{Asn, Distance, IpFamily, Neighbor, NextHop, Prefix, RouteAttributes, RouteKey, Routes};
+use ironlb_lab::{Bfd, Neighbor, Netns, Network, Router, Software};
+use ironlb_model::{Asn, Distance, IpFamily, NextHop, Prefix, RouteAttributes, RouteKey, Routes};
 
 /// Our AS number, with four octets (RFC 6996 §5: private).
 pub(crate) const ASN: u32 = 4_200_000_001;
@@ -187,32 +187,32 @@ impl Row {
     }
 
     /// The router's configuration for this session.
-    pub(crate) fn neighbour(self, router: &Router) -> Neighbour {
+    pub(crate) fn neighbor(self, router: &Router) -> Neighbor {
         let families = self.families();
-        let plain = Neighbour {
+        let plain = Neighbor {
             ipv4: families.contains(&IpFamily::V4),
             ipv6: families.contains(&IpFamily::V6),
-            ..Neighbour::new(self.address(), ASN)
+            ..Neighbor::new(self.address(), ASN)
         };
         match self {
             Self::Ipv4 | Self::Ipv6 | Self::Both | Self::WePassive | Self::LinkLocal => plain,
-            Self::Internal => Neighbour { asn: asn_of(router), ..plain },
-            Self::Md5 => Neighbour { password: Some(PASSWORD.to_owned()), ..plain },
-            Self::RouterPassive => Neighbour { passive: true, ..plain },
-            Self::Gtsm => Neighbour { ttl_security: true, ..plain },
+            Self::Internal => Neighbor { asn: asn_of(router), ..plain },
+            Self::Md5 => Neighbor { password: Some(PASSWORD.to_owned()), ..plain },
+            Self::RouterPassive => Neighbor { passive: true, ..plain },
+            Self::Gtsm => Neighbor { ttl_security: true, ..plain },
             // If FRR 8.4 loses a connection collision (RFC 4271 6.8) here, it requires that the next hop is directly
             // connected. Then it uses none of our routes (docs/design/interop.md). So FRR is passive, which avoids the
             // collision.
-            Self::Multihop => Neighbour { multihop: Some(3), passive: router.software() == Software::Frr, ..plain },
-            Self::AddPath => Neighbour { add_path: true, ..plain },
-            Self::Ipv6NextHop => Neighbour { extended_next_hop: true, ..plain },
-            Self::Bfd => Neighbour { bfd: Some(Bfd::each(1000, 3)), ..plain },
-            Self::Restart => Neighbour { graceful_restart: true, ..plain },
+            Self::Multihop => Neighbor { multihop: Some(3), passive: router.software() == Software::Frr, ..plain },
+            Self::AddPath => Neighbor { add_path: true, ..plain },
+            Self::Ipv6NextHop => Neighbor { extended_next_hop: true, ..plain },
+            Self::Bfd => Neighbor { bfd: Some(Bfd::each(1000, 3)), ..plain },
+            Self::Restart => Neighbor { graceful_restart: true, ..plain },
             Self::RestartBfd => {
                 // Without this option, BIRD 2.0 removes the routes when BFD goes down, even with AdminDown and during a
                 // graceful restart.
                 let extra = if router.software() == Software::Bird { "bfd graceful;" } else { "" };
-                Neighbour { graceful_restart: true, bfd: Some(Bfd::each(1000, 3)), extra: extra.to_owned(), ..plain }
+                Neighbor { graceful_restart: true, bfd: Some(Bfd::each(1000, 3)), extra: extra.to_owned(), ..plain }
             }
         }
     }
@@ -239,9 +239,9 @@ impl Row {
         let neighbor = match self {
             Self::LinkLocal => {
                 let address = link_local(router.ipv4().octets()[3]);
-                Neighbor::LinkLocal { address, interface: "eth0".into() }
+                ironlb_model::Neighbor::LinkLocal { address, interface: "eth0".into() }
             }
-            _ => Neighbor::Address(remote),
+            _ => ironlb_model::Neighbor::Address(remote),
         };
         let mut session = Session::new(config, neighbor);
         session.source = Some(self.address());

@@ -87,7 +87,7 @@ async fn refresh(speakers: &Speakers, router: &Router) -> Result<()> {
     Ok(())
 }
 
-/// The lab names the BIRD protocols by the order of the neighbours.
+/// The lab names the BIRD protocols by the order of the neighbors.
 fn bird_protocol(row: Row) -> String {
     let before =
         Row::ALL.into_iter().filter(|other| other.is_supported_by(Software::Bird)).take_while(|other| *other != row);
@@ -169,7 +169,7 @@ async fn our_shutdown(speakers: &mut Speakers, routers: &[&Router], report: &mut
 
 async fn session_of(router: &Router, row: Row) -> Result<PeerSession> {
     let all = router.sessions().await?;
-    all.into_iter().find(|session| session.peer == row.address()).context("no such neighbour")
+    all.into_iter().find(|session| session.peer == row.address()).context("no such neighbor")
 }
 
 /// The router shuts a session down with a message, and our status has the message. Later the session comes up again.

@@ -36,7 +36,7 @@ pub enum Failure {
     Refused,
     /// The connection was reset, or closed before the answer was complete.
     Broken,
-    /// No route, no neighbour, or an ICMP error.
+    /// No route, no neighbor, or an ICMP error.
     Unreachable,
     Status(u16),
     /// An answer that is not from the back end.

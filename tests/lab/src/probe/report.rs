@@ -201,7 +201,7 @@ mod tests {
             ("not ended", 60, &[(0, 1, true), (10, 910, false)], (1, 60)),
             ("no success at all", 60, &[(0, 900, false)], (0, 60)),
             ("no attempt at all", 0, &[], (0, 0)),
-            // The client's kernel delayed the SYNs until it had found the neighbour. So service began at 300, not at
+            // The client's kernel delayed the SYNs until it had found the neighbor. So service began at 300, not at
             // 10.
             ("answers all at once", 320, &[(0, 1, true), (10, 300, true), (20, 300, true), (310, 311, true)], (1, 300)),
             ("an answer after the end", 20, &[(0, 1, true), (10, 30, true)], (1, 20)),

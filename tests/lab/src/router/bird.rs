@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::Program;
-use super::describe::{Bfd, Files, Neighbour, RouterConfig, is_link_local};
+use super::describe::{Bfd, Files, Neighbor, RouterConfig, is_link_local};
 use super::shown::{self, BfdSession, PeerSession, RoutePath};
 use crate::netns::NIC;
 use crate::spec::Address;
@@ -31,9 +31,9 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Pat
         _ = writeln!(text, "protocol static own_{family} {{ {family};{own} }}");
     }
     text += &bfd(address, config);
-    for (number, neighbour) in (1..).zip(&config.neighbours) {
+    for (number, neighbor) in (1..).zip(&config.neighbors) {
         // Scenarios count the starts of a session in the log.
-        _ = writeln!(text, "protocol bgp n{number} {{ debug {{ events }}; {} }}", session(address, config, neighbour));
+        _ = writeln!(text, "protocol bgp n{number} {{ debug {{ events }}; {} }}", session(address, config, neighbor));
     }
     let argv = ["bird", "-f", "-c", &format!("{directory}/bird.conf"), "-s", &format!("{directory}/bird.ctl")];
     let argv = argv.map(str::to_owned).to_vec();
@@ -64,9 +64,9 @@ fn bfd(address: &Address, config: &RouterConfig) -> String {
     text + "}\n"
 }
 
-fn session(address: &Address, config: &RouterConfig, neighbour: &Neighbour) -> String {
-    let Neighbour { address: peer, asn, port, hold_time, .. } = neighbour;
-    // For a link-local neighbour, BIRD uses its own link-local address.
+fn session(address: &Address, config: &RouterConfig, neighbor: &Neighbor) -> String {
+    let Neighbor { address: peer, asn, port, hold_time, .. } = neighbor;
+    // For a link-local neighbor, BIRD uses its own link-local address.
     let (local, place) = if is_link_local(peer) {
         (String::new(), format!(" interface \"{NIC}\";"))
     } else {
@@ -77,31 +77,31 @@ fn session(address: &Address, config: &RouterConfig, neighbour: &Neighbour) -> S
          connect retry time 1; connect delay time 1; error wait time 1,2;",
         config.port,
         config.asn,
-        neighbour.keepalive(),
+        neighbor.keepalive(),
     );
-    if let Some(password) = &neighbour.password {
+    if let Some(password) = &neighbor.password {
         _ = write!(text, " password \"{password}\";");
     }
-    if let Some(hops) = neighbour.multihop {
+    if let Some(hops) = neighbor.multihop {
         _ = write!(text, " multihop {hops};");
     }
-    if let Some(bfd) = &neighbour.bfd {
+    if let Some(bfd) = &neighbor.bfd {
         _ = write!(text, " bfd {{ {} }};", timers(bfd));
     }
-    for (is_wanted, line) in [(neighbour.passive, " passive on;"), (neighbour.ttl_security, " ttl security on;")] {
+    for (is_wanted, line) in [(neighbor.passive, " passive on;"), (neighbor.ttl_security, " ttl security on;")] {
         text += if is_wanted { line } else { "" };
     }
-    text += if neighbour.graceful_restart { " graceful restart on;" } else { " graceful restart off;" };
-    for (is_wanted, family) in [(neighbour.ipv4, "ipv4"), (neighbour.ipv6, "ipv6")] {
+    text += if neighbor.graceful_restart { " graceful restart on;" } else { " graceful restart off;" };
+    for (is_wanted, family) in [(neighbor.ipv4, "ipv4"), (neighbor.ipv6, "ipv6")] {
         if is_wanted {
             let mut channel = "import all; export where source = RTS_STATIC;".to_owned();
-            channel += if neighbour.next_hop_self { " next hop self;" } else { "" };
-            channel += if neighbour.add_path { " add paths rx;" } else { "" };
-            channel += if neighbour.extended_next_hop && family == "ipv4" { " extended next hop on;" } else { "" };
+            channel += if neighbor.next_hop_self { " next hop self;" } else { "" };
+            channel += if neighbor.add_path { " add paths rx;" } else { "" };
+            channel += if neighbor.extended_next_hop && family == "ipv4" { " extended next hop on;" } else { "" };
             _ = write!(text, " {family} {{ {channel} }};");
         }
     }
-    text + " " + &neighbour.extra
+    text + " " + &neighbor.extra
 }
 
 pub(super) fn sessions(output: &str) -> Result<Vec<PeerSession>> {
@@ -165,7 +165,7 @@ fn path(first: &str, block: &str) -> RoutePath {
     let brackets = first.split_once('[').and_then(|(_, rest)| rest.split_once(']')).map_or("", |(inside, _)| inside);
     let from = brackets.split_once(" from ").and_then(|(_, peer)| peer.trim().parse().ok());
     RoutePath {
-        // Without `from`, the neighbour is the gateway.
+        // Without `from`, the neighbor is the gateway.
         peer: from.or_else(|| value("via")?.split_whitespace().next()?.parse().ok()),
         next_hops,
         as_path: shown::as_path(value("BGP.as_path:").unwrap_or_default()),

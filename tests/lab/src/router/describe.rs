@@ -36,8 +36,8 @@ impl Software {
 pub struct RouterConfig {
     pub asn: u32,
     pub port: u16,
-    /// Its BGP neighbours.
-    pub neighbours: Vec<Neighbour>,
+    /// Its BGP neighbors.
+    pub neighbors: Vec<Neighbor>,
     /// Prefixes of both families that the router announces.
     pub originate: Vec<String>,
     pub bfd_peers: Vec<BfdPeer>,
@@ -48,12 +48,12 @@ pub struct RouterConfig {
 }
 
 impl RouterConfig {
-    /// A router with this AS number that listens on port 179 and has no neighbours.
+    /// A router with this AS number that listens on port 179 and has no neighbors.
     pub fn new(asn: u32) -> Self {
         Self {
             asn,
             port: 179,
-            neighbours: Vec::new(),
+            neighbors: Vec::new(),
             originate: Vec::new(),
             bfd_peers: Vec::new(),
             extra: String::new(),
@@ -62,8 +62,8 @@ impl RouterConfig {
     }
 
     #[must_use]
-    pub fn neighbour(mut self, neighbour: Neighbour) -> Self {
-        self.neighbours.push(neighbour);
+    pub fn neighbor(mut self, neighbor: Neighbor) -> Self {
+        self.neighbors.push(neighbor);
         self
     }
 
@@ -115,10 +115,10 @@ pub struct BfdPeer {
     pub password: Option<String>,
 }
 
-/// A BGP neighbour. The defaults are those of most routers: both sides connect, one hop, a hold time of 9 s. A session
+/// A BGP neighbor. The defaults are those of most routers: both sides connect, one hop, a hold time of 9 s. A session
 /// over IPv4 carries IPv4 routes, a session over IPv6 carries IPv6 routes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Neighbour {
+pub struct Neighbor {
     pub address: IpAddr,
     pub asn: u32,
     /// The port to connect to.
@@ -133,13 +133,13 @@ pub struct Neighbour {
     pub password: Option<String>,
     /// True if the router only accepts connections.
     pub passive: bool,
-    /// The number of hops to the neighbour.
+    /// The number of hops to the neighbor.
     pub multihop: Option<u8>,
     /// True for GTSM: packets must arrive with a TTL of 255.
     pub ttl_security: bool,
     /// True if the router accepts several paths for a prefix (ADD-PATH).
     pub add_path: bool,
-    /// True if the router supports graceful restart, and keeps routes of a restarting neighbour.
+    /// True if the router supports graceful restart, and keeps routes of a restarting neighbor.
     pub graceful_restart: bool,
     /// True if IPv4 routes may have IPv6 next hops (RFC 8950).
     pub extended_next_hop: bool,
@@ -147,12 +147,12 @@ pub struct Neighbour {
     pub next_hop_self: bool,
     /// Timers for BFD on this session.
     pub bfd: Option<Bfd>,
-    /// Lines in the daemon's own syntax for this neighbour.
+    /// Lines in the daemon's own syntax for this neighbor.
     pub extra: String,
 }
 
-impl Neighbour {
-    /// A neighbour with this address.
+impl Neighbor {
+    /// A neighbor with this address.
     pub fn new(address: impl Into<IpAddr>, asn: u32) -> Self {
         let address = address.into();
         Self {

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
 use super::Program;
-use super::describe::{Bfd, Files, Neighbour, RouterConfig, is_link_local};
+use super::describe::{Bfd, Files, Neighbor, RouterConfig, is_link_local};
 use super::shown::{self, BfdSession, PeerSession, RoutePath};
 use crate::netns::NIC;
 use crate::spec::Address;
@@ -90,31 +90,31 @@ router bgp {asn}
         asn = config.asn,
         id = address.v4,
     );
-    for neighbour in &config.neighbours {
-        for line in neighbour_lines(neighbour) {
-            _ = writeln!(text, " neighbor {} {line}", neighbour.address);
+    for neighbor in &config.neighbors {
+        for line in neighbor_lines(neighbor) {
+            _ = writeln!(text, " neighbor {} {line}", neighbor.address);
         }
     }
     for (family, ipv6) in [("ipv4", false), ("ipv6", true)] {
         _ = writeln!(text, " address-family {family} unicast\n  maximum-paths 16");
         config.originates(ipv6).for_each(|prefix| _ = writeln!(text, "  network {prefix}"));
-        for neighbour in &config.neighbours {
-            let is_active = if ipv6 { neighbour.ipv6 } else { neighbour.ipv4 };
+        for neighbor in &config.neighbors {
+            let is_active = if ipv6 { neighbor.ipv6 } else { neighbor.ipv4 };
             let mut lines = vec![if is_active { "activate" } else { "" }];
-            lines.extend((is_active && neighbour.next_hop_self).then_some("next-hop-self"));
-            // By default FRR offers every neighbour to accept several paths.
-            lines.extend((is_active && !neighbour.add_path).then_some("disable-addpath-rx"));
+            lines.extend((is_active && neighbor.next_hop_self).then_some("next-hop-self"));
+            // By default FRR offers every neighbor to accept several paths.
+            lines.extend((is_active && !neighbor.add_path).then_some("disable-addpath-rx"));
             // The router announces only its own prefixes.
             lines.extend(is_active.then_some("filter-list own out"));
-            // FRR 10.3 can find the address of a link-local neighbour inaccessible as a next hop (FRR issue 16095).
-            if is_active && is_link_local(&neighbour.address) {
+            // FRR 10.3 can find the address of a link-local neighbor inaccessible as a next hop (FRR issue 16095).
+            if is_active && is_link_local(&neighbor.address) {
                 lines.push("route-map global-next-hop in");
             }
             for line in lines.into_iter().filter(|line| !line.is_empty()) {
-                _ = writeln!(text, "  neighbor {} {line}", neighbour.address);
+                _ = writeln!(text, "  neighbor {} {line}", neighbor.address);
             }
             if !is_active {
-                _ = writeln!(text, "  no neighbor {} activate", neighbour.address);
+                _ = writeln!(text, "  no neighbor {} activate", neighbor.address);
             }
         }
         text += " exit-address-family\n";
@@ -122,27 +122,27 @@ router bgp {asn}
     text + "exit\nbgp as-path access-list own seq 5 permit ^$\n" + &config.extra
 }
 
-fn neighbour_lines(neighbour: &Neighbour) -> Vec<String> {
-    let Neighbour { address, asn, port, hold_time, .. } = neighbour;
+fn neighbor_lines(neighbor: &Neighbor) -> Vec<String> {
+    let Neighbor { address, asn, port, hold_time, .. } = neighbor;
     let mut lines = vec![
         format!("remote-as {asn}"),
-        format!("timers {} {hold_time}", neighbour.keepalive()),
+        format!("timers {} {hold_time}", neighbor.keepalive()),
         "timers connect 1".into(),
         "advertisement-interval 0".into(),
         format!("port {port}"),
     ];
     lines.extend(is_link_local(address).then(|| format!("interface {NIC}")));
-    lines.extend(neighbour.password.as_ref().map(|password| format!("password {password}")));
-    lines.extend(neighbour.passive.then(|| "passive".into()));
-    lines.extend(neighbour.multihop.map(|hops| format!("ebgp-multihop {hops}")));
-    lines.extend(neighbour.ttl_security.then(|| "ttl-security hops 1".into()));
-    let restart = if neighbour.graceful_restart { "graceful-restart" } else { "graceful-restart-disable" };
+    lines.extend(neighbor.password.as_ref().map(|password| format!("password {password}")));
+    lines.extend(neighbor.passive.then(|| "passive".into()));
+    lines.extend(neighbor.multihop.map(|hops| format!("ebgp-multihop {hops}")));
+    lines.extend(neighbor.ttl_security.then(|| "ttl-security hops 1".into()));
+    let restart = if neighbor.graceful_restart { "graceful-restart" } else { "graceful-restart-disable" };
     lines.push(restart.into());
-    lines.extend(neighbour.extended_next_hop.then(|| "capability extended-nexthop".into()));
-    if neighbour.bfd.is_some() {
+    lines.extend(neighbor.extended_next_hop.then(|| "capability extended-nexthop".into()));
+    if neighbor.bfd.is_some() {
         lines.extend(["bfd".into(), format!("bfd profile of-{address}")]);
     }
-    lines.extend(neighbour.extra.lines().map(str::to_owned));
+    lines.extend(neighbor.extra.lines().map(str::to_owned));
     lines
 }
 
@@ -154,9 +154,9 @@ fn bfdd(address: &Address, config: &RouterConfig) -> String {
         )
     };
     let mut text = "bfd\n".to_owned();
-    for neighbour in &config.neighbours {
-        if let Some(bfd) = &neighbour.bfd {
-            _ = write!(text, " profile of-{}\n{}", neighbour.address, timers(bfd));
+    for neighbor in &config.neighbors {
+        if let Some(bfd) = &neighbor.bfd {
+            _ = write!(text, " profile of-{}\n{}", neighbor.address, timers(bfd));
         }
     }
     for peer in &config.bfd_peers {
@@ -220,7 +220,7 @@ pub(super) fn check_config(log: &str) -> Result<()> {
 }
 
 pub(super) fn sessions(output: &str) -> Result<Vec<PeerSession>> {
-    let all: serde_json::Map<String, Value> = serde_json::from_str(output).context("FRR's neighbours")?;
+    let all: serde_json::Map<String, Value> = serde_json::from_str(output).context("FRR's neighbors")?;
     let sessions = all.iter().filter_map(|(peer, details)| {
         let state = shown::text(details, "bgpState")?.to_owned();
         let is_established = state == "Established";

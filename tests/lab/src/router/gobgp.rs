@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::Program;
-use super::describe::{Files, Neighbour, RouterConfig};
+use super::describe::{Files, Neighbor, RouterConfig};
 use super::shown::{self, PeerSession, RoutePath};
 use crate::spec::Address;
 
@@ -32,7 +32,7 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Pat
         "[global.config]\nas = {}\nrouter-id = \"{}\"\nport = {}\n{}\n",
         config.asn, address.v4, config.port, config.extra
     );
-    config.neighbours.iter().for_each(|neighbour| text += &session(address, neighbour));
+    config.neighbors.iter().for_each(|neighbor| text += &session(address, neighbor));
     let file = directory.join("gobgpd.toml").display().to_string();
     // The API uses TCP. Each namespace has its own loopback, so every router can use the default port.
     let argv = ["gobgpd", "-f", &file, "--api-hosts", "127.0.0.1:50051", "--pprof-disable", "-p"];
@@ -40,10 +40,10 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Pat
     (vec![("gobgpd.toml".into(), text)], vec![Program { name: "gobgpd", argv }])
 }
 
-fn session(address: &Address, neighbour: &Neighbour) -> String {
-    let Neighbour { address: peer, asn, port, hold_time, passive, .. } = neighbour;
+fn session(address: &Address, neighbor: &Neighbor) -> String {
+    let Neighbor { address: peer, asn, port, hold_time, passive, .. } = neighbor;
     let mut text = format!("[[neighbors]]\n[neighbors.config]\nneighbor-address = \"{peer}\"\npeer-as = {asn}\n");
-    if let Some(password) = &neighbour.password {
+    if let Some(password) = &neighbor.password {
         _ = writeln!(text, "auth-password = \"{password}\"");
     }
     _ = write!(
@@ -51,28 +51,28 @@ fn session(address: &Address, neighbour: &Neighbour) -> String {
         "[neighbors.timers.config]\nconnect-retry = 1\nidle-hold-time-after-reset = 1\nhold-time = {hold_time}\n\
          keepalive-interval = {}\n\
          [neighbors.transport.config]\nlocal-address = \"{}\"\nremote-port = {port}\npassive-mode = {passive}\n",
-        neighbour.keepalive(),
+        neighbor.keepalive(),
         address.of_family(peer),
     );
-    if let Some(hops) = neighbour.multihop {
+    if let Some(hops) = neighbor.multihop {
         _ = writeln!(text, "[neighbors.ebgp-multihop.config]\nenabled = true\nmultihop-ttl = {hops}");
     }
-    if neighbour.ttl_security {
+    if neighbor.ttl_security {
         text += "[neighbors.ttl-security.config]\nenabled = true\nttl-min = 255\n";
     }
-    if neighbour.graceful_restart {
+    if neighbor.graceful_restart {
         text +=
             "[neighbors.graceful-restart.config]\nenabled = true\nrestart-time = 120\nnotification-enabled = true\n";
     }
-    _ = writeln!(text, "{}", neighbour.extra);
-    for (is_wanted, name) in [(neighbour.ipv4, "ipv4-unicast"), (neighbour.ipv6, "ipv6-unicast")] {
+    _ = writeln!(text, "{}", neighbor.extra);
+    for (is_wanted, name) in [(neighbor.ipv4, "ipv4-unicast"), (neighbor.ipv6, "ipv6-unicast")] {
         if is_wanted {
             _ = writeln!(
                 text,
                 "[[neighbors.afi-safis]]\n[neighbors.afi-safis.config]\nafi-safi-name = \"{name}\"\n\
                  [neighbors.afi-safis.mp-graceful-restart.config]\nenabled = {}\n\
                  [neighbors.afi-safis.add-paths.config]\nreceive = {}",
-                neighbour.graceful_restart, neighbour.add_path
+                neighbor.graceful_restart, neighbor.add_path
             );
         }
     }
@@ -80,7 +80,7 @@ fn session(address: &Address, neighbour: &Neighbour) -> String {
 }
 
 pub(super) fn sessions(output: &str) -> Result<Vec<PeerSession>> {
-    let all: Vec<Value> = serde_json::from_str(output).context("GoBGP's neighbours")?;
+    let all: Vec<Value> = serde_json::from_str(output).context("GoBGP's neighbors")?;
     // The numbers of apipb.PeerState.SessionState.
     let names = ["Unknown", "Idle", "Connect", "Active", "OpenSent", "OpenConfirm", "Established"];
     let sessions = all.iter().filter_map(|peer| {

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::Program;
-use super::describe::{Files, Neighbour, RouterConfig};
+use super::describe::{Files, Neighbor, RouterConfig};
 use super::shown::{self, PeerSession, RoutePath};
 use crate::spec::Address;
 
@@ -34,8 +34,8 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Pat
         port = config.port,
     );
     config.originate.iter().for_each(|prefix| _ = writeln!(text, "network {prefix}"));
-    config.neighbours.iter().for_each(|neighbour| text += &session(address, neighbour));
-    // Accept all routes from all neighbours. Announce only the router's own prefixes.
+    config.neighbors.iter().for_each(|neighbor| text += &session(address, neighbor));
+    // Accept all routes from all neighbors. Announce only the router's own prefixes.
     text += "allow from any\ndeny to any\n";
     config.originate.iter().for_each(|prefix| _ = writeln!(text, "allow to any prefix {prefix}"));
     text += &config.extra;
@@ -43,29 +43,29 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Pat
     (vec![("bgpd.conf".into(), text)], vec![Program { name: "bgpd", argv }])
 }
 
-fn session(address: &Address, neighbour: &Neighbour) -> String {
-    let Neighbour { address: peer, asn, port, hold_time, .. } = neighbour;
+fn session(address: &Address, neighbor: &Neighbor) -> String {
+    let Neighbor { address: peer, asn, port, hold_time, .. } = neighbor;
     let mut lines = vec![
         format!("remote-as {asn}"),
         format!("local-address {}", address.of_family(peer)),
         format!("holdtime {hold_time}"),
         format!("port {port}"),
-        format!("announce IPv4 {}", if neighbour.ipv4 { "unicast" } else { "none" }),
-        format!("announce IPv6 {}", if neighbour.ipv6 { "unicast" } else { "none" }),
-        format!("announce restart {}", if neighbour.graceful_restart { "yes" } else { "no" }),
+        format!("announce IPv4 {}", if neighbor.ipv4 { "unicast" } else { "none" }),
+        format!("announce IPv6 {}", if neighbor.ipv6 { "unicast" } else { "none" }),
+        format!("announce restart {}", if neighbor.graceful_restart { "yes" } else { "no" }),
     ];
-    lines.extend(neighbour.password.as_ref().map(|password| format!("tcp md5sig password \"{password}\"")));
-    lines.extend(neighbour.passive.then(|| "passive".into()));
-    lines.extend(neighbour.multihop.map(|hops| format!("multihop {hops}")));
-    lines.extend(neighbour.ttl_security.then(|| "ttl-security yes".into()));
-    lines.extend(neighbour.add_path.then(|| "announce add-path recv yes".into()));
-    lines.extend(neighbour.next_hop_self.then(|| "set nexthop self".into()));
-    lines.extend(neighbour.extra.lines().map(str::to_owned));
+    lines.extend(neighbor.password.as_ref().map(|password| format!("tcp md5sig password \"{password}\"")));
+    lines.extend(neighbor.passive.then(|| "passive".into()));
+    lines.extend(neighbor.multihop.map(|hops| format!("multihop {hops}")));
+    lines.extend(neighbor.ttl_security.then(|| "ttl-security yes".into()));
+    lines.extend(neighbor.add_path.then(|| "announce add-path recv yes".into()));
+    lines.extend(neighbor.next_hop_self.then(|| "set nexthop self".into()));
+    lines.extend(neighbor.extra.lines().map(str::to_owned));
     format!("neighbor {peer} {{\n\t{}\n}}\n", lines.join("\n\t"))
 }
 
 pub(super) fn sessions(output: &str) -> Result<Vec<PeerSession>> {
-    let all: Value = serde_json::from_str(output).context("OpenBGPD's neighbours")?;
+    let all: Value = serde_json::from_str(output).context("OpenBGPD's neighbors")?;
     let peers = all.get("neighbors").and_then(Value::as_array).into_iter().flatten();
     let sessions = peers.filter_map(|peer| {
         let state = shown::text(peer, "state")?.to_owned();
@@ -94,7 +94,7 @@ fn path(of: &Value) -> RoutePath {
     let flag = |name: &str| of.get(name).and_then(Value::as_bool).unwrap_or_default();
     RoutePath {
         // The router's own paths have "???".
-        peer: of.get("neighbor").and_then(|neighbour| shown::address(neighbour, "remote_addr")),
+        peer: of.get("neighbor").and_then(|neighbor| shown::address(neighbor, "remote_addr")),
         next_hops: shown::address(of, "exit_nexthop").into_iter().collect(),
         as_path: shown::as_path(shown::text(of, "aspath").unwrap_or_default()),
         med: shown::number(of, "metric"),

@@ -13,7 +13,7 @@ pub struct PeerSession {
     pub state: String,
     /// True if the state is Established.
     pub is_established: bool,
-    /// The number of prefixes from the neighbour, in all families.
+    /// The number of prefixes from the neighbor, in all families.
     pub prefixes: u64,
     /// The daemon's full output about the session: JSON, or text from BIRD.
     pub details: String,
@@ -22,7 +22,7 @@ pub struct PeerSession {
 /// A path to a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RoutePath {
-    /// The neighbour that sent the path. None for the router's own path.
+    /// The neighbor that sent the path. None for the router's own path.
     pub peer: Option<IpAddr>,
     /// The next hops. A link-local address follows the global address.
     pub next_hops: Vec<IpAddr>,
@@ -35,7 +35,7 @@ pub struct RoutePath {
     pub large_communities: Vec<String>,
     /// True if the router prefers this path.
     pub is_best: bool,
-    /// True if the path is from before a restart of the neighbour, and the neighbour has not sent it again.
+    /// True if the path is from before a restart of the neighbor, and the neighbor has not sent it again.
     pub is_stale: bool,
 }
 

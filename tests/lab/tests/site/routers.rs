@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_lab::router::{KernelRoute, NextHop};
-use ironlb_lab::{Bfd, Neighbour, PATIENCE, Router, RouterConfig, Site, SiteSpec, Software, wait_for};
+use ironlb_lab::{Bfd, Neighbor, PATIENCE, Router, RouterConfig, Site, SiteSpec, Software, wait_for};
 
 /// BIRD and FRR both announce this prefix, so routers 5 and 6 have two next hops for it.
 const SHARED: &str = "203.0.113.1/32";
@@ -26,27 +26,27 @@ fn asn(number: u32) -> u32 {
 /// with both FRR and BIRD, and clients behind them.
 pub(crate) async fn exchange_and_show_routes(site: &Site) -> Result<()> {
     let [frr, bird, gobgp, openbgpd, frr_behind, bird_behind] = [1, 2, 3, 4, 5, 6].map(|number| site.router(number));
-    let to = |router: &Router, number| Neighbour::new(router.ipv4(), asn(number));
+    let to = |router: &Router, number| Neighbor::new(router.ipv4(), asn(number));
     let watched = Some(Bfd::each(1000, 3));
     let secret = Some("sesame".to_owned());
-    let near = |router, number| Neighbour { bfd: watched, password: secret.clone(), ipv6: true, ..to(router, number) };
+    let near = |router, number| Neighbor { bfd: watched, password: secret.clone(), ipv6: true, ..to(router, number) };
     let with_routers_behind = |mut config: RouterConfig| {
         for (router, number) in [(frr_behind, 5), (bird_behind, 6)] {
-            config = config.neighbour(Neighbour { next_hop_self: true, ..to(router, number) });
+            config = config.neighbor(Neighbor { next_hop_self: true, ..to(router, number) });
         }
         config.originate(SHARED)
     };
-    let of_frr = RouterConfig::new(asn(1)).neighbour(near(bird, 2)).originate("2001:db8::1/128");
-    let of_bird = RouterConfig::new(asn(2)).neighbour(Neighbour { passive: true, ..near(frr, 1) });
+    let of_frr = RouterConfig::new(asn(1)).neighbor(near(bird, 2)).originate("2001:db8::1/128");
+    let of_bird = RouterConfig::new(asn(2)).neighbor(Neighbor { passive: true, ..near(frr, 1) });
     let of_bird = of_bird.originate("203.0.113.2/32");
-    let of_gobgp = RouterConfig::new(asn(3)).neighbour(to(openbgpd, 4)).originate("203.0.113.3/32");
-    let of_openbgpd = RouterConfig::new(asn(4)).neighbour(to(gobgp, 3)).originate("203.0.113.4/32");
-    let router_behind = |number| RouterConfig::new(asn(number)).neighbour(to(frr, 1)).neighbour(to(bird, 2));
+    let of_gobgp = RouterConfig::new(asn(3)).neighbor(to(openbgpd, 4)).originate("203.0.113.3/32");
+    let of_openbgpd = RouterConfig::new(asn(4)).neighbor(to(gobgp, 3)).originate("203.0.113.4/32");
+    let router_behind = |number| RouterConfig::new(asn(number)).neighbor(to(frr, 1)).neighbor(to(bird, 2));
     let begin = Instant::now();
     tokio::try_join!(
         frr.start(with_routers_behind(of_frr)),
         bird.start(with_routers_behind(of_bird)),
-        // GoBGP connects only after 5 s and more. OpenBGPD connects at once if the neighbour already runs.
+        // GoBGP connects only after 5 s and more. OpenBGPD connects at once if the neighbor already runs.
         async {
             gobgp.start(of_gobgp).await?;
             openbgpd.start(of_openbgpd).await
@@ -80,7 +80,7 @@ pub(crate) async fn exchange_and_show_routes(site: &Site) -> Result<()> {
     Ok(())
 }
 
-/// Waits for a path to the prefix whose AS path is only this neighbour's AS number.
+/// Waits for a path to the prefix whose AS path is only this neighbor's AS number.
 async fn wait_for_path(router: &Router, prefix: &str, from: &Router, asn: u32) -> Result<()> {
     let what = format!("{} ({:?}) to learn {prefix}", router.name(), router.software());
     let path = wait_for(PATIENCE, &what, || async {
@@ -180,7 +180,7 @@ async fn stopped_daemon_is_detected(frr: &Router, bird: &Router) -> Result<()> {
 
 /// Starts each daemon with all options. FRR, BIRD and OpenBGPD must refuse a wrong line.
 async fn every_option_is_accepted(frr: &Router, bird: &Router, gobgp: &Router, openbgpd: &Router) -> Result<()> {
-    let full = |router: &Router, number, ipv6| Neighbour {
+    let full = |router: &Router, number, ipv6| Neighbor {
         port: 1790,
         hold_time: 30,
         ipv4: true,
@@ -189,16 +189,16 @@ async fn every_option_is_accepted(frr: &Router, bird: &Router, gobgp: &Router, o
         add_path: true,
         graceful_restart: true,
         next_hop_self: true,
-        ..Neighbour::new(if ipv6 { router.ipv6().into() } else { IpAddr::from(router.ipv4()) }, asn(number))
+        ..Neighbor::new(if ipv6 { router.ipv6().into() } else { IpAddr::from(router.ipv4()) }, asn(number))
     };
     // The first two routers use IPv6 and one hop, the others IPv4 and up to three hops.
-    let near = |router, number| Neighbour { ttl_security: true, extended_next_hop: true, ..full(router, number, true) };
-    let far = |router, number, passive| Neighbour { multihop: Some(3), passive, ..full(router, number, false) };
+    let near = |router, number| Neighbor { ttl_security: true, extended_next_hop: true, ..full(router, number, true) };
+    let far = |router, number, passive| Neighbor { multihop: Some(3), passive, ..full(router, number, false) };
     let listens = |number| RouterConfig { port: 1790, ..RouterConfig::new(asn(number)) };
-    let of_bird = listens(2).neighbour(near(frr, 1)).originate("203.0.113.12/32").originate("2001:db8::12/128");
-    let of_openbgpd = listens(4).neighbour(far(gobgp, 3, false)).originate("203.0.113.14/32");
-    tokio::try_join!(frr.start(listens(1).neighbour(near(bird, 2))), bird.start(of_bird))?;
-    gobgp.start(listens(3).neighbour(far(openbgpd, 4, true)).originate("203.0.113.13/32")).await?;
+    let of_bird = listens(2).neighbor(near(frr, 1)).originate("203.0.113.12/32").originate("2001:db8::12/128");
+    let of_openbgpd = listens(4).neighbor(far(gobgp, 3, false)).originate("203.0.113.14/32");
+    tokio::try_join!(frr.start(listens(1).neighbor(near(bird, 2))), bird.start(of_bird))?;
+    gobgp.start(listens(3).neighbor(far(openbgpd, 4, true)).originate("203.0.113.13/32")).await?;
     openbgpd.start(of_openbgpd).await?;
     frr.established(bird.ipv6()).await?;
     bird.established(frr.ipv6()).await?;

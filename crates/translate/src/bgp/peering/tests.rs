@@ -73,7 +73,7 @@ fn every_field_is_read() {
 }
 
 #[test]
-fn a_neighbour_is_an_address_a_link_local_address_or_an_interface() {
+fn a_neighbor_is_an_address_a_link_local_address_or_an_interface() {
     for (conf, want) in [
         (json!({"neighborAddress": "2001:db8::1", "peerAs": 1}), Some("2001:db8::1")),
         (json!({"neighborAddress": "fe80::1", "neighborInterface": "eth1", "peerAs": 1}), Some("fe80::1%eth1")),

@@ -243,7 +243,7 @@ async fn watch(ns: &TestNamespace<'_>, begun: Instant, seen: &RefCell<[Seen; 4]>
     loop {
         sleep(Duration::from_secs(1)).await;
         if forgotten.elapsed() > Duration::from_secs(5) {
-            site::forget_neighbours(ns.cluster()).await?;
+            site::forget_neighbors(ns.cluster()).await?;
             forgotten = Instant::now();
         }
         let read = async {

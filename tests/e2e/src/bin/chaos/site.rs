@@ -73,12 +73,12 @@ pub(crate) fn vips() -> [Ipv4Addr; 4] {
 /// Starts the router, and creates the Eips, the pods and the Services.
 pub(crate) async fn serve(ns: &TestNamespace<'_>, protection: Protection) -> Result<()> {
     let (cluster, router) = (ns.cluster(), Site::second_address(ROUTER));
-    let neighbours = (1..=3).map(|node| {
-        let mut neighbour = fabric::neighbour(Site::second_address(node), protection, cluster.bfd_ms);
-        neighbour.extra = format!("source address {router};");
-        neighbour
+    let neighbors = (1..=3).map(|node| {
+        let mut neighbor = fabric::neighbor(Site::second_address(node), protection, cluster.bfd_ms);
+        neighbor.extra = format!("source address {router};");
+        neighbor
     });
-    cluster.site.router(1).start(neighbours.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbour)).await?;
+    cluster.site.router(1).start(neighbors.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbor)).await?;
     let [a, b, c, d] = vips();
     let daemon_set = |app: &str, nodes| {
         let node = json!({"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}});
@@ -159,13 +159,8 @@ fn client_of(cluster: &TestCluster, service: &str) -> Result<Netns> {
 
 /// Makes the client on the LAN ask by ARP again, as a new client does. A node's kernel serves old clients without a
 /// speaker.
-pub(crate) async fn forget_neighbours(cluster: &TestCluster) -> Result<()> {
-    cluster
-        .site
-        .netns(CLIENT)
-        .exec(&["ip", "neighbour", "flush", "dev", SECOND_NIC, "nud", "reachable"])
-        .await
-        .map(drop)
+pub(crate) async fn forget_neighbors(cluster: &TestCluster) -> Result<()> {
+    cluster.site.netns(CLIENT).exec(&["ip", "neighbor", "flush", "dev", SECOND_NIC, "nud", "reachable"]).await.map(drop)
 }
 
 /// The status, reason and message of a Service's condition `Announced`.

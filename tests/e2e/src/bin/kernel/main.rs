@@ -165,7 +165,7 @@ async fn connections(ns: &TestNamespace<'_>) -> Result<()> {
 async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Result<()> {
     connect(guest, Some(fail_over_mac)).await?;
     move_to_guest(ns).await?;
-    // The client's kernel may have removed unused neighbour entries, and an announcement creates none.
+    // The client's kernel may have removed unused neighbor entries, and an announcement creates none.
     clients_are_served(ns).await?;
     let mut owned = None;
     for (active, pulled) in [(0, None), (1, Some("eth0")), (0, Some("eth1"))] {
@@ -176,7 +176,7 @@ async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Res
         })
         .await?;
         let mac = if fail_over_mac == "active" { NICS[active] } else { NICS[0] };
-        // The client sends nothing meanwhile. So only an announcement can change its neighbour entries.
+        // The client sends nothing meanwhile. So only an announcement can change its neighbor entries.
         client_sends_to(ns, mac).await?;
         gets_fast_hellos(guest, "bond0", mac).await?;
         clients_are_served(ns).await?;
@@ -238,7 +238,7 @@ async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()
     }
 
     // Otherwise the client's kernel would ask for the vips again by itself.
-    guest.run("ip -n client neighbour flush all").await?;
+    guest.run("ip -n client neighbor flush all").await?;
     // An answer to a request from another VLAN would leave in the vip's VLAN. So the client listens on its interface,
     // for all VLANs.
     for (vips, own) in [(VIPS, "eth2"), (TAGGED, "eth2.100")] {
@@ -411,12 +411,12 @@ async fn wait_until_owned(ns: &TestNamespace<'_>, node: &str, vips: [IpAddr; 2])
     .await
 }
 
-/// Waits until the client's neighbour entries for [`VIPS`] have this MAC address.
+/// Waits until the client's neighbor entries for [`VIPS`] have this MAC address.
 async fn client_sends_to(ns: &TestNamespace<'_>, mac: &str) -> Result<()> {
     let client = ns.cluster().site.netns(CLIENT);
     for vip in VIPS.map(|vip| vip.to_string()) {
         wait_for(PATIENCE, &format!("the client to know {vip} at {mac}"), || async {
-            let entry = client.exec(&["ip", "neighbour", "show", &vip]).await?;
+            let entry = client.exec(&["ip", "neighbor", "show", &vip]).await?;
             ensure!(entry.contains(mac), "its entry is {entry:?}");
             Ok(Some(()))
         })
