@@ -96,7 +96,7 @@ impl Circle {
     }
 
     /// The receivers of fast hellos.
-    pub(crate) fn peers(&self, all: &AllMembers) -> BTreeSet<MacAddr> {
+    pub(crate) fn fast_receivers(&self, all: &AllMembers) -> BTreeSet<MacAddr> {
         self.watched.iter().chain(self.watchers.keys()).filter_map(|id| Some(all.get(id)?.mac)).collect()
     }
 

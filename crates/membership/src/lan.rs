@@ -262,7 +262,7 @@ impl Lan {
         if !self.link.is_up || self.now < self.listens_until {
             return None;
         }
-        self.sender.last.map(|sent| sent.valid_until)
+        self.sender.last_fast.map(|sent| sent.valid_until)
     }
 
     /// The epoch of each claim of this node. None while it hears no host, because other nodes take its vips then.
@@ -301,7 +301,8 @@ impl Lan {
     /// It has no claim, and the link is down or the last hello said that it leaves.
     #[must_use]
     pub fn has_left(&self) -> bool {
-        self.is_leaving() && (!self.link.is_up || self.sender.last.is_some_and(|sent| sent.state == State::Leaving))
+        self.is_leaving()
+            && (!self.link.is_up || self.sender.last_fast.is_some_and(|sent| sent.state == State::Leaving))
     }
 }
 

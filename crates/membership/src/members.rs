@@ -278,11 +278,11 @@ impl Members {
         let has_new_report = self.probe_watched(gateways, prober);
         let gone = self.find_gone();
 
-        let mut has_new_peer = std::mem::take(&mut self.has_new_watcher);
+        let mut has_new_receiver = std::mem::take(&mut self.has_new_watcher);
         if has_new_report || !gone.is_empty() || self.awake >= self.next_choice_at {
             self.next_choice_at = self.awake + BETWEEN_CHOICES;
             self.circle.forget_expired(self.awake);
-            has_new_peer |= self.circle.choose(&mut self.all, self.awake);
+            has_new_receiver |= self.circle.choose(&mut self.all, self.awake);
         }
 
         let unreachable = self.watched().filter(|member| member.liveness.is_missed_only_here(self.awake));
@@ -290,9 +290,9 @@ impl Members {
         let has_changed = self.unreachable != unreachable;
         self.unreachable = unreachable;
 
-        let urgency = match (has_new_report, has_new_peer) {
+        let urgency = match (has_new_report, has_new_receiver) {
             (true, _) => Urgency::Report,
-            (false, true) => Urgency::NewPeer,
+            (false, true) => Urgency::NewReceiver,
             (false, false) => Urgency::None,
         };
         Review { gone, has_changed, urgency }
@@ -353,8 +353,8 @@ impl Members {
     }
 
     /// The receivers of fast hellos.
-    pub(crate) fn peers(&self) -> BTreeSet<MacAddr> {
-        self.circle.peers(&self.all)
+    pub(crate) fn fast_receivers(&self) -> BTreeSet<MacAddr> {
+        self.circle.fast_receivers(&self.all)
     }
 
     /// The remarks for a hello, the most important first.

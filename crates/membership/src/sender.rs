@@ -33,7 +33,7 @@ pub(crate) enum Urgency {
     #[default]
     None,
     /// A speaker has become a receiver of fast hellos.
-    NewPeer,
+    NewReceiver,
     /// A single broadcast is enough for a report, because there are several witnesses.
     Report,
     News,
@@ -57,7 +57,7 @@ struct Published {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Delivery {
     pub(crate) to_all: bool,
-    pub(crate) to_peers: bool,
+    pub(crate) is_fast: bool,
     pub(crate) is_request: bool,
 }
 
@@ -76,14 +76,14 @@ pub(crate) struct Sender {
     /// The sequence number of the last hello.
     pub(crate) sequence: u64,
     /// The sequence number of the last news.
-    pub(crate) news: u64,
+    pub(crate) news_sequence: u64,
     /// The sequence number of the last request to all speakers.
-    request: u64,
+    request_sequence: u64,
     published: Option<Published>,
     urgency: Urgency,
     /// The last fast hello, and the one before it.
-    pub(crate) last: Option<Sent>,
-    before: Option<Sent>,
+    pub(crate) last_fast: Option<Sent>,
+    previous_fast: Option<Sent>,
     next_fast_at: Timestamp,
     repeat_at: Option<Timestamp>,
     paused_until: Timestamp,
@@ -95,12 +95,12 @@ impl Sender {
         Self {
             sequence: (now + config.boot_time).as_nanos(),
             config,
-            news: 0,
-            request: 0,
+            news_sequence: 0,
+            request_sequence: 0,
             published: None,
             urgency: Urgency::None,
-            last: None,
-            before: None,
+            last_fast: None,
+            previous_fast: None,
             next_fast_at: now,
             repeat_at: None,
             paused_until: now,
@@ -129,7 +129,7 @@ impl Sender {
 
     /// True if this speaker has asked all others for their claims since its hello with this number.
     pub(crate) fn has_requested_since(&self, sequence: u64) -> bool {
-        sequence <= self.request.saturating_add(REQUEST_COVERS)
+        sequence <= self.request_sequence.saturating_add(REQUEST_COVERS)
     }
 
     /// When the next hello is due. `has_new_part`: a part of the own table has not been broadcast yet.
@@ -142,12 +142,12 @@ impl Sender {
 
     /// Forgets the last hello if it no longer allows answers, and returns its age.
     pub(crate) fn take_expired(&mut self, now: Timestamp) -> Option<Duration> {
-        let expired = self.last.take_if(|sent| now >= sent.valid_until)?;
+        let expired = self.last_fast.take_if(|sent| now >= sent.valid_until)?;
         Some(now.since(expired.at))
     }
 
     pub(crate) fn on_send_failure(&mut self) {
-        self.last = self.before;
+        self.last_fast = self.previous_fast;
     }
 
     /// Chooses the receivers of the hello that is due, and plans the next one. Call [`Sender::hello`] afterward.
@@ -159,23 +159,24 @@ impl Sender {
         let is_periodic = self.period_number(now, period) != self.period_number(self.broadcast_at, period);
         let delivery = Delivery {
             to_all: urgency >= Urgency::Report || has_new_part || is_repeat || is_periodic,
-            to_peers: urgency != Urgency::None || now >= self.next_fast_at,
+            is_fast: urgency != Urgency::None || now >= self.next_fast_at,
             is_request: urgency == Urgency::Request,
         };
 
         self.paused_until = now + PAUSE;
         if urgency >= Urgency::News {
-            self.news = self.next_sequence(now);
+            self.news_sequence = self.next_sequence(now);
             self.repeat_at = Some(now + REPEAT_AFTER);
         }
         if delivery.is_request {
-            self.request = self.news;
+            self.request_sequence = self.news_sequence;
         }
         if delivery.to_all {
             self.broadcast_at = now;
         }
-        if delivery.to_peers {
-            self.before = self.last.replace(Sent { at: now, valid_until: now + self.config.timing.fence(), state });
+        if delivery.is_fast {
+            self.previous_fast =
+                self.last_fast.replace(Sent { at: now, valid_until: now + self.config.timing.fence(), state });
             self.next_fast_at = now + self.random_interval();
         }
         delivery
@@ -189,7 +190,7 @@ impl Sender {
             interface: link.index,
             incarnation: self.config.incarnation,
             sequence: self.sequence,
-            news: self.news,
+            news: self.news_sequence,
             state: content.state,
             is_request: content.is_request,
             health: health(now, link),

@@ -73,7 +73,7 @@ impl Lan {
         }
         self.members.hear_own_remark(remark);
 
-        let must_object = remark.kind.is_report() && remark.sequence >= self.sender.news;
+        let must_object = remark.kind.is_report() && remark.sequence >= self.sender.news_sequence;
         if must_object && self.state() != State::Starting {
             self.sender.hurry(Urgency::News);
         }
@@ -133,10 +133,10 @@ impl Lan {
         if delivery.to_all {
             receivers.push(MacAddr::BROADCAST);
         }
-        if delivery.to_peers {
-            receivers.extend(self.members.peers());
+        if delivery.is_fast {
+            receivers.extend(self.members.fast_receivers());
         }
-        // A single node has no peers. It may answer all the same.
+        // A single node has no receivers. It may answer all the same.
         if receivers.is_empty() {
             return;
         }
