@@ -183,6 +183,7 @@ impl<'a> Round<'a> {
         }
     }
 
+    /// Records the vip as owned or withheld, and the cause if this node must report it.
     fn own_or_withhold(&mut self, standing: Standing<'_>, winner: Option<usize>, interface: Option<&InterfaceName>) {
         let Standing { vip, refusal, remarks, nearest, .. } = standing;
         let is_elected = winner.is_some() && winner == self.candidates.own;
@@ -209,10 +210,11 @@ impl<'a> Round<'a> {
         }
 
         let owner = self.view.owners.get(&vip.address);
-        let problem = self.problem_of_owner(vip.address, owner);
-        let is_reported = is_reporter || problem.is_some();
-        let cause = problem.or(refusal).unwrap_or_else(|| reason_of_other_owner(self.candidates, winner, owner));
-        if is_reported {
+        let owner_problem = self.problem_of_owner(vip.address, owner);
+        // Other nodes also report a problem that the owner cannot report itself.
+        let must_report = is_reporter || owner_problem.is_some();
+        let cause = owner_problem.or(refusal).unwrap_or_else(|| reason_of_other_owner(self.candidates, winner, owner));
+        if must_report {
             self.decision.to_report.push((vip.address, cause.clone()));
         }
         self.decision.withheld.push((vip.address, cause));

@@ -221,6 +221,7 @@ async fn controller_namespace(client: &Client) -> Result<String, WatchError> {
         Err(WatchError::Refused { code: 403, .. }) => Vec::new(),
         listed => listed?,
     };
+    // This includes an empty list: there is no such Deployment, or the user may not list Deployments.
     if namespaces.iter().all(|namespace| namespace == DEFAULT_NAMESPACE) {
         return Ok(DEFAULT_NAMESPACE.to_owned());
     }
@@ -231,7 +232,7 @@ async fn controller_namespace(client: &Client) -> Result<String, WatchError> {
             let bound = subjects.into_iter().find_map(|subject| subject.namespace);
             Ok(bound.unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()))
         }
-        // Without the binding, take the only candidate, or else the default namespace if it is a candidate.
+        // If the binding cannot be read, take the only candidate, or else the default namespace if it is a candidate.
         Err(_) if namespaces.len() == 1 => Ok(namespaces[0].clone()),
         Err(_) if namespaces.iter().any(|namespace| namespace == DEFAULT_NAMESPACE) => Ok(DEFAULT_NAMESPACE.to_owned()),
         Err(error) => Err(error),

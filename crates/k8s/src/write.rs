@@ -127,15 +127,17 @@ impl Writer {
         speaker::apply::<api::SpeakerSummary>(&self.client, node.as_str(), status).await
     }
 
-    /// Marks the report of `node` as expired, and replaces its conditions. The rest stays, because a speaker that has
-    /// only lost the API server still uses its key and its addresses. A speaker that is back replaces the whole status.
+    /// Marks the SpeakerSummary and the Speaker of `node` as expired, and replaces their conditions.
+    ///
+    /// The rest stays, because a speaker that has only lost the API server still uses its key and its addresses. A
+    /// speaker that is back replaces the whole status. The summary comes first, because other nodes may withhold routes
+    /// until they read it.
     pub async fn expire_speaker(&self, node: &NodeName) -> Outcome {
-        // The summary comes first, because other nodes may withhold routes until they read it.
-        // Conditions that the node has forged must go, or the admission policy refuses the write.
-        let mark = serde_json::json!({"ready": false, "conditions": null});
-        let of_summary = self.merge_status::<api::SpeakerSummary>(node, mark).await;
-        if !matches!(of_summary, Outcome::Written { .. } | Outcome::Gone) {
-            return of_summary;
+        // A summary has conditions only if its node forged them. The admission policy rejects a write that keeps them.
+        let summary_patch = serde_json::json!({"ready": false, "conditions": null});
+        let summary_outcome = self.merge_status::<api::SpeakerSummary>(node, summary_patch).await;
+        if !matches!(summary_outcome, Outcome::Written { .. } | Outcome::Gone) {
+            return summary_outcome;
         }
 
         let now = crate::time::api_time(wall_time());
@@ -146,10 +148,10 @@ impl Writer {
             "message": "the speaker has exited or cannot reach the API server; check the node and the speaker's pod",
             "lastTransitionTime": now,
         });
-        let mark = serde_json::json!({"ready": false, "expiredTime": now, "conditions": [not_ready]});
-        match self.merge_status::<api::Speaker>(node, mark).await {
+        let speaker_patch = serde_json::json!({"ready": false, "expiredTime": now, "conditions": [not_ready]});
+        match self.merge_status::<api::Speaker>(node, speaker_patch).await {
             // The node has no Speaker, so only its summary had to be marked.
-            Outcome::Gone => of_summary,
+            Outcome::Gone => summary_outcome,
             outcome => outcome,
         }
     }

@@ -57,6 +57,7 @@ struct Published {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Delivery {
     pub(crate) to_all: bool,
+    /// True if the watchers and the watched speakers get the hello by unicast.
     pub(crate) is_fast: bool,
     pub(crate) is_request: bool,
 }
@@ -169,14 +170,15 @@ impl Sender {
             self.repeat_at = Some(now + REPEAT_AFTER);
         }
         if delivery.is_request {
+            // A request is also news, so its sequence number was set above.
             self.request_sequence = self.news_sequence;
         }
         if delivery.to_all {
             self.broadcast_at = now;
         }
         if delivery.is_fast {
-            self.previous_fast =
-                self.last_fast.replace(Sent { at: now, valid_until: now + self.config.timing.fence(), state });
+            self.previous_fast = self.last_fast;
+            self.last_fast = Some(Sent { at: now, valid_until: now + self.config.timing.fence(), state });
             self.next_fast_at = now + self.random_interval();
         }
         delivery

@@ -26,6 +26,9 @@ pub const RECEIVED: &str = "received";
 /// in another rack, and clients start with 64 or more.
 const LAST_TTL: u8 = 8;
 
+/// The TTL of a packet after its first hop in the largest ring. A packet with a higher TTL was not forwarded.
+const MAX_FORWARDED_TTL: u8 = LAST_TTL + Hop::MAX_NODES - 1;
+
 /// Clients repeat a SYN after one second (RFC 6298 section 2.1).
 const SHORT_SYN: Object = Object::SynTimeout(1);
 
@@ -180,14 +183,17 @@ fn add_reply_chains(table: &mut Table, Replies { paths, numbers, .. }: &Replies)
     table.add_chain("reply", None, replies);
 }
 
+/// Forwards the packets of unknown connections along the ring of their vip.
+///
 /// The TTL counts the nodes that a packet has yet to visit. No rule raises it, so no packet can loop.
 fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let family = table.family;
     table.objects = vec![Object::Counter(SENT), Object::Counter(RECEIVED), Object::Counter(PROBES)];
     add_address_set(table, "vips", &rules.vips);
 
-    // Most packets leave here, without a lookup in a set. Their TTL is higher than that of any forwarded packet.
-    let not_forwarded = in_state(family, ESTABLISHED).compare(Ttl, GreaterThan, LAST_TTL + Hop::MAX_NODES - 1).accept();
+    // This rule accepts most packets, without a lookup in a set.
+    let not_forwarded = in_state(family, ESTABLISHED).compare(Ttl, GreaterThan, MAX_FORWARDED_TTL).accept();
+    // A SYN opens a connection on this node, so it is never forwarded.
     let first_syn = tcp(family).flags(SYN, SYN).accept();
     table.add_chain("prerouting", Some(BEFORE_NAT), [not_forwarded, first_syn, for_vip(Rule::new(family)).goto("vip")]);
 
@@ -197,7 +203,7 @@ fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     for unknown in of_unknown_connections(family) {
         vip_rules.push(unknown.dispatch(&HOP_KEY, "hops"));
     }
-    // A vip without a ring needs this rule too.
+    // `hop_rules` does the same for a vip with a ring.
     vip_rules.push(reset_stale_connection(family));
     table.add_chain("vip", None, vip_rules);
 
