@@ -409,7 +409,7 @@ impl<'a> Announcers<'a> {
         let reason = self.reason_for_tenant(vip, Reason::named(name));
         if reason == Reason::NoLocalEndpoint {
             // The controller does not know the endpoints.
-            message.push_str("; ironlb explain shows the nodes with endpoints");
+            message.push_str("; run `ironlb explain` to see which nodes have endpoints");
         }
 
         if reason == Reason::Unrecognized && is_condition_reason(name) {

@@ -164,7 +164,7 @@ impl<'a> Causes<'a> {
 
         // A node that is alive is in this list only because its report omits reasons.
         let (node, _) = incomplete.iter().find(|(node, _)| self.snapshot.is_alive(node))?;
-        let message = format!("Speaker {} has a truncated list of reasons; run ironlb explain", node.name);
+        let message = format!("Speaker {} has a truncated list of reasons; run `ironlb explain`", node.name);
         Some((Reason::NotAnnounced, message))
     }
 
@@ -239,8 +239,8 @@ fn is_usable(snapshot: &Snapshot, (node, nic): &Nic<'_>) -> bool {
 fn describe_subnet_nics(snapshot: &Snapshot, nics: &[Nic<'_>]) -> Found {
     let named = nics.iter().take(MAX_NAMED).map(|(node, nic)| {
         let state = match (snapshot.is_alive(node), nic.up) {
-            (false, _) => ", which is not Ready",
-            (true, false) => ", where it is down or has no carrier",
+            (false, _) => " (node not Ready)",
+            (true, false) => " (down or no carrier)",
             (true, true) => "",
         };
         format!("{} of node {}{state}", nic.name, node.name)

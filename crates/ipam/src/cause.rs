@@ -547,7 +547,7 @@ impl fmt::Display for RefusalCause {
             Self::VipInExternalIps { address, by } => write!(
                 f,
                 "{by} lists {address} in spec.externalIPs, so it may receive this Service's traffic; remove the entry, \
-                 or ask an administrator to find that Service with ironlb explain"
+                 or ask an administrator to find that Service with `ironlb explain`"
             ),
             Self::ExternalIpTaken { address, by } => write!(
                 f,

@@ -218,7 +218,7 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
             },
             false,
             "InterfaceDown",
-            "eth1 of node n1, where it is down",
+            "eth1 of node n1 (down or no carrier)",
         ),
         (
             "an owner on each LAN",

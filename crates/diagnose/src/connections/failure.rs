@@ -156,8 +156,8 @@ impl Failure<'_> {
             && !self.eip().is_some_and(|eip| eip.names_network_of(self.vip()))
         {
             return Some(format!(
-                "the address is outside the subnets of {} on node {}, \
-                 so correct the Eip or add routes ({SECOND_NETWORK})",
+                "the address is outside the subnets of {} on node {}; \
+                 correct the Eip or add routes ({SECOND_NETWORK})",
                 interface.name, report.node
             ));
         }

@@ -211,7 +211,7 @@ async fn record_takeover(client: &Client, trusted: &TrustedNamespaces) {
         tracing::warn!(
             %error,
             object = RECORD,
-            "cannot record the takeover in this ConfigMap; ironlb keeps serving and tries again"
+            "cannot record the takeover in this ConfigMap; ironlb continues to serve and will retry"
         );
     }
 }

@@ -88,8 +88,8 @@ reasons! {
             "troubleshooting.md#the-pods-do-not-start";
         OOMKilled: Warning, "ironlb pods ran out of memory.",
             "Raise or remove the memory limit in the chart values `controller.resources` and `speaker.resources`.";
-        OpenElbRunning: Error, "OpenELB is in the cluster. Before the migration ironlb only observes. After the \
-             migration, Services with OpenELB's annotation do not get new addresses.",
+        OpenElbRunning: Error, "OpenELB is installed in the cluster. Until you migrate, ironlb only observes. After \
+             the migration, Services with OpenELB's annotation do not get new addresses.",
             "Remove the objects listed in the message.",
             "migration-from-openelb.md";
         OtherLoadBalancer: Error, "Another load balancer also serves the Service, or has written its address.",
