@@ -120,10 +120,11 @@ fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if !snapshot.nodes.is_empty() {
         peerings.retain(|peering| snapshot.nodes.values().any(|node| peering.selects(node) && is_selected(node, eip)));
     }
+    let no_peer = if eip.routes.peers.is_some() { "no BgpPeer in spec.bgp.peers" } else { "no BgpPeer" };
     if peerings.is_empty() {
         return Err((
             Reason::NoBgpPeer,
-            "no BgpPeer selects any of its nodes; compare their spec.nodeSelector".to_owned(),
+            format!("{no_peer} selects any of its nodes; compare their spec.nodeSelector"),
         ));
     }
 
@@ -132,7 +133,7 @@ fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if !eip.in_layer2() && !families.any(|family| eip.span.size_of(*family) > 0) {
         return Err((
             Reason::AddressFamilyNotEnabled,
-            "no BgpPeer enables its IP family; add the family to spec.afiSafis of a BgpPeer".to_owned(),
+            format!("{no_peer} enables its IP family; add the family to spec.afiSafis of a BgpPeer"),
         ));
     }
     Ok(())

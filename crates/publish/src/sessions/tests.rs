@@ -248,6 +248,25 @@ fn bgp_eip_is_ready_if_the_objects_give_it_a_session() {
 }
 
 #[test]
+fn an_eip_that_lists_its_peers_blames_only_these() {
+    let message = |site: &Snapshot, address: &str| {
+        let mut pool = eip("a", address);
+        pool.announcement = ironlb_model::Announcement::Bgp;
+        pool.routes.peers = Some(["leaf".to_owned()].into());
+        let site = Snapshot { eips: [("a".into(), pool.into())].into(), ..site.clone() };
+        let all = ironlb_diagnose::project_eips(&site, &Default::default()).remove(0).conditions;
+        all.into_iter().find(|one| one.kind == "Ready").unwrap().message
+    };
+    let mut site = site(&[("n1", Ok(()))]);
+    site.bgp_peers.insert("spine".to_owned(), peer("spine"));
+    assert!(message(&site, "fd00::1").starts_with("no BgpPeer in spec.bgp.peers enables"));
+
+    let leaf = Arc::make_mut(site.bgp_peers.get_mut("leaf").unwrap());
+    leaf.peering.as_mut().unwrap().node_selector = Some(ironlb_model::Selector::never());
+    assert!(message(&site, "10.0.0.1").starts_with("no BgpPeer in spec.bgp.peers selects"));
+}
+
+#[test]
 fn bgp_peer_lists_failed_sessions_first_and_counts_all() {
     let mut site = site(&[("z-down", Err("no answer"))]);
     for number in 0..99 {
