@@ -10,7 +10,7 @@ use ironlb_bfd_proto::{Hops, Interval};
 use super::*;
 
 /// Ends only a test that hangs. A session normally comes up within a second, because it sends once a second until then.
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One driver, and the received changes of its session `peer`.
 struct End {
@@ -52,7 +52,7 @@ impl End {
 
 /// Finds free UDP ports below the ports that the kernel and BFD assign. Each port is also reserved as a TCP port until
 /// this process ends. So no other test that uses this function gets the same port.
-fn free_ports() -> (Ports, Ports) {
+pub(super) fn free_ports() -> (Ports, Ports) {
     static TRIED: AtomicU16 = AtomicU16::new(0);
     let free = || {
         let first = u16::try_from(std::process::id() % 1000).unwrap_or_default() * 10;

@@ -20,9 +20,9 @@ use super::entry::Entry;
 use super::listeners::{Key, Listeners, minimum_ttl};
 use super::{Change, Command, Ports, Setup, Status};
 
-/// Datagrams that are read in one round. Chosen: more than the receive buffers of four sockets hold. Only a flood
+/// Datagrams that are read from one socket in one round. Chosen: more than its receive buffer holds. Only a flood
 /// reaches this limit.
-const BATCH: usize = 2048;
+const BATCH: usize = 1024;
 
 /// Time between two status checks of all sessions. They find changes without an output, such as a new interval of the
 /// peer. Chosen: people read the status.
@@ -118,7 +118,7 @@ impl Worker {
 
         // Read the clock before the sockets. A packet that has not arrived by then is late.
         let now = clock::now();
-        self.receive();
+        self.receive(BATCH);
         self.sessions.handle_timeout(now);
         self.handle_outputs();
         self.check_status();
@@ -212,12 +212,12 @@ impl Worker {
         self.leave_until = Some((now + wait.min(LONGEST_LEAVE), done));
     }
 
-    /// Reads and handles at most one batch of datagrams.
-    fn receive(&mut self) {
+    /// Handles at most `batch` datagrams from each socket, so that a flood on one socket does not starve the others.
+    fn receive(&mut self, batch: usize) {
         let mut buffer = [0; DATAGRAM_BUFFER];
-        let mut taken = 0;
         for key in Key::ALL {
-            while let Some(packet) = self.listeners.receive(key, &mut buffer) {
+            for _ in 0..batch {
+                let Some(packet) = self.listeners.receive(key, &mut buffer) else { break };
                 let datagram = Datagram {
                     port: key.port(),
                     source: packet.source,
@@ -228,11 +228,6 @@ impl Worker {
                 };
                 self.sessions.handle_datagram(clock::now(), &datagram);
                 self.handle_outputs();
-
-                taken += 1;
-                if taken == BATCH {
-                    return;
-                }
             }
         }
     }
@@ -314,4 +309,33 @@ fn minimum_ttls(sessions: &BTreeMap<String, (Path, Setup)>) -> BTreeMap<Key, u8>
         *smallest = minimum_ttl(setup).min(*smallest);
     }
     ttls
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, UdpSocket};
+
+    use super::super::tests::{TIMEOUT, free_ports};
+    use super::*;
+
+    #[test]
+    fn a_flood_on_one_socket_does_not_starve_the_next() {
+        let (ports, _) = free_ports();
+        let waker = Arc::new(Waker::new().unwrap());
+        let (commands, changes) = (std::sync::mpsc::channel().1, tokio::sync::mpsc::unbounded_channel().0);
+        let mut worker = Worker::new(1, ports, commands, changes, waker.clone());
+        let [flooded, quiet, ..] = Key::ALL;
+        worker.listeners.set_needed(&[(flooded, 1), (quiet, 1)].into());
+        worker.listeners.open_missing(clock::now(), ports);
+
+        let sender = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        for key in [flooded, flooded, flooded, quiet] {
+            sender.send_to(&[0], (Ipv4Addr::LOCALHOST, ports.local(key.port()))).unwrap();
+        }
+        let [_, quiet_socket, ..] = worker.listeners.sockets();
+        assert_eq!(thread::wait([quiet_socket], &waker, Some(TIMEOUT)).unwrap(), [true]);
+
+        worker.receive(2);
+        assert!(worker.listeners.receive(quiet, &mut [0; DATAGRAM_BUFFER]).is_none(), "its datagram was not read");
+    }
 }
