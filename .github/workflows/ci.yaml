@@ -24,7 +24,8 @@ jobs:
         with:
           persist-credentials: false
       - run: make toolchain check-programs check
-      - run: cargo test --locked
+      # The default limit for a test program is longer than that of this job.
+      - run: TEST_TIMEOUT=20m scripts/cargo-test.sh
 
   test:
     name: Tests
