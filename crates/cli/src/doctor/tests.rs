@@ -369,6 +369,11 @@ fn problems_of_eips_are_found() {
         (in_conflict, "Error AddressConflict"),
         (full, "Warning EipExhausted"),
         (address("192.0.2.100"), ""),
+        (
+            json!({"Eip nodes": {"spec": {"address": "192.0.2.1", "protocol": "layer2"},
+                              "status": healthy()["Eip lan"]["status"]}}),
+            "Error EipUnavailable",
+        ),
         (json!({"Eip lan": {"spec": {"protocol": "vip"}}}), ""),
         (json!({"Eip routed": {"spec": {"address": "10.0.0.0/30,192.0.2.64/28"}}}), "Warning BgpEipInNodeSubnet"),
         (with_conditions("Eip lan", &[]), "Error StatusNotWritten"),

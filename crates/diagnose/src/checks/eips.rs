@@ -66,7 +66,9 @@ fn add_conditions(projection: &EipProjection<'_>, found: &mut Findings) {
     let is_full_by_design = projection.capacities.iter().all(|one| one.free > 0 || one.is_full_by_design);
     for condition in projection.conditions.iter().filter(|one| one.kind != ACCEPTED) {
         // Each other reason why an Eip is not Ready has its own condition or check.
-        let is_duplicate = condition.kind == READY && condition.reason != Reason::NodeNotSelected;
+        let is_only_in_ready =
+            matches!(Reason::named(&condition.reason), Reason::NodeNotSelected | Reason::EipUnavailable);
+        let is_duplicate = condition.kind == READY && !is_only_in_ready;
         let is_expected = condition.kind == Reason::EipExhausted && is_full_by_design;
         if !is_duplicate && !is_expected {
             found.add_condition(object(projection.eip), condition);
