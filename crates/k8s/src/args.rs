@@ -30,8 +30,8 @@ pub struct ClusterArgs {
     #[arg(long, value_enum, default_value = "all")]
     pub service_selection: Selection,
 
-    /// The namespaces in which ironlb looks for OpenELB and other load balancers, besides its own. Do not list
-    /// namespaces in which tenants can create objects.
+    /// The namespaces in which ironlb looks for OpenELB and other load balancers, besides its own. Separate them with
+    /// commas. Do not list namespaces in which tenants can create objects.
     #[arg(long, value_name = "NAMESPACES", value_delimiter = ',', default_values = USUAL_NAMESPACES)]
     pub other_load_balancer_namespaces: Vec<String>,
 }

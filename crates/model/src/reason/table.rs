@@ -391,7 +391,7 @@ reasons! {
         NoArpReply: Error, "A node answers for the address, but other nodes get no ARP or NDP reply.",
             "Check the network between the nodes. On Wi-Fi, set the interface to promiscuous mode. On a hypervisor or \
              in a cloud, turn off anti-spoofing for these addresses. On a switch, exempt them from Dynamic ARP \
-             Inspection.",
+             Inspection. If only one node has the problem, drain that node.",
             "troubleshooting.md#the-address-gets-no-answer";
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
             "Find the other host by its MAC address, and give it another address, or request another one for the \
