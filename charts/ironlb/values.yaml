@@ -137,13 +137,16 @@ speaker:
   # node. With `false`, a node that is starved of CPU can briefly stop responding.
   realtime: true
   nftables:
-    # The speaker gets the capability NET_ADMIN and loads nftables rules. They preserve open connections when an address moves, let clients retry
+    # The speaker gets the capability NET_ADMIN and loads nftables rules. They preserve open connections when an address moves, avoid
     # the pods of a dead node, answer ping and reject closed ports. With `false`, each move resets the open connections, and
     # `spec.gateways` of the Eips has no effect.
     enabled: true
   # Whether open TCP connections survive a planned move of their address. `auto`: yes, unless a check finds that the network drops forwarded
   # packets. `always`: yes, without that check. `never`: no, and nodes send no packets with a foreign source address to each other.
   connectionDraining: auto
+  # Whether connections avoid the pods of a dead node until Kubernetes notices the failure. After 10 s, open connections to these pods end.
+  # With `false`, kube-proxy alone chooses the pods, and the speaker deletes no conntrack entries.
+  podFailover: true
   # How many speakers an upgrade replaces at once: a number, or a percentage such as `10%`. With BGP and more than one, enable graceful
   # restart first. Without it, an address is unreachable if all nodes that advertise it are upgraded at once.
   maxSurge: 1

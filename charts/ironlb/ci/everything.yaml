@@ -39,6 +39,7 @@ speaker:
   realtime: false
   nftables: {enabled: false}
   connectionDraining: never
+  podFailover: false
   maxSurge: 10%
   gateways: {markMask: "0x1f00", firstTable: 1000000, rulePriority: 50}
   excludeLabel: strict

@@ -57,6 +57,7 @@ spec:
             - --boot-delay={{ .Values.speaker.bootDelay }}
             - --nftables={{ .Values.speaker.nftables.enabled }}
             - --connection-draining={{ .Values.speaker.connectionDraining }}
+            - --pod-failover={{ .Values.speaker.podFailover }}
             - --gateway-mark-mask={{ .Values.speaker.gateways.markMask }}
             - --gateway-first-table={{ .Values.speaker.gateways.firstTable | int }}
             - --gateway-rule-priority={{ .Values.speaker.gateways.rulePriority }}

@@ -2,7 +2,9 @@
 //!
 //! The rules cover all vips, also those of other nodes. So they are in place before a vip moves or a route changes.
 
+mod dead_nodes;
 mod paths;
+mod pod_failover;
 mod probes;
 mod ring;
 
@@ -10,10 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_model::{
-    AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, NodeName, Pool, Prefix, Rejected, Replies,
-    RoutingNumbers, Rules, Snapshot, SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
+    AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, NodeName, Outage, Pool, Prefix, Rejected,
+    Replies, RoutingNumbers, Rules, Snapshot, SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
 };
 
+pub use self::dead_nodes::{DeadNodes, LostNodes};
 pub use self::paths::PathChecks;
 pub use self::probes::NodeProbes;
 use self::ring::Rings;
@@ -52,13 +55,18 @@ pub struct RuleInputs<'a> {
     pub snapshot: &'a Snapshot,
     /// False if the snapshot may be out of date.
     pub is_current: bool,
+    /// True if it is out of date, although that of another speaker is current.
+    pub is_behind: bool,
     pub step: &'a Step,
     /// The report of this node.
     pub report: &'a SpeakerReport,
     /// For each LAN: the other nodes whose hellos arrive.
     pub heard: &'a BTreeMap<InterfaceName, BTreeSet<NodeName>>,
+    pub lost: &'a LostNodes,
     pub interfaces: &'a Interfaces,
     pub proxy: ProxyMode,
+    /// The mark for which kube-proxy masquerades. `None` if it is unknown, or if pod failover is turned off.
+    pub masquerade_mark: Option<u32>,
     pub probes: &'a NodeProbes,
     pub numbers: RoutingNumbers,
     pub draining: ConnectionDraining,
@@ -75,10 +83,13 @@ pub struct RulePlan {
     pub too_many_nodes: Option<IpAddr>,
     /// The network plugin because of which this cordoned node keeps its vips.
     pub other_proxy: Option<&'static str>,
+    /// For each family with [`Rules::pod_failover`]: the nodes whose pods it avoids.
+    pub avoided: BTreeMap<IpFamily, BTreeMap<NodeName, Outage>>,
 }
 
 impl RuleInputs<'_> {
-    /// Computes the rules. This reads all Services, so do not call it in the thread that sends hellos.
+    /// Computes the rules, except those of [`RulePlan::add_pod_failover`]. This reads all Services, so do not call it
+    /// in the thread that sends hellos.
     #[must_use]
     pub fn plan(&self) -> RulePlan {
         let vips = self.vips_with_rules();
@@ -103,6 +114,7 @@ impl RuleInputs<'_> {
                 echo_address: first_address(&external, family),
                 rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
                 replies: self.replies(family),
+                pod_failover: None,
                 vips: addresses,
             };
             plan.rules.insert(family, rules);

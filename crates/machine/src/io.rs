@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, ProxyProbe, Step};
+use ironlb_announce::{Drain, Established, LostNodes, ProxyProbe, Step};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
@@ -154,10 +154,14 @@ pub struct Decision {
     pub snapshot: Arc<Snapshot>,
     /// False if the objects may be out of date.
     pub is_current: bool,
+    /// True if the objects are out of date, although those of another speaker are current.
+    pub is_behind: bool,
     /// The BGP plan, and the health checks for kube-proxy.
     pub step: Step,
     /// For each LAN: the other nodes whose hellos arrive.
     pub heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
+    /// The other nodes whose hellos have stopped on some LAN.
+    pub lost: LostNodes,
     /// When each node last got a request for a planned move, such as a cordon.
     pub move_requests: BTreeMap<NodeName, Timestamp>,
     /// False while a new speaker waits for its rules, and after [`Output::CloseBgp`] in a speaker that ends. Then the

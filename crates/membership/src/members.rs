@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Health, MacAddr, NodeName};
+use ironlb_model::{Health, LostHellos, MacAddr, NodeName};
 
 use crate::circle::{AllMembers, Circle};
 use crate::claims::{Claim, Epoch};
@@ -471,6 +471,20 @@ impl Members {
     pub fn heard(&self) -> impl Iterator<Item = &NodeName> {
         let heard = self.all.values().filter(|member| !member.is_gone && !self.unreachable.contains(&member.id));
         heard.map(|member| &member.node)
+    }
+
+    /// The nodes whose speakers are dead or have exited. They may have done so before the start of this one.
+    pub fn lost(&self) -> impl Iterator<Item = (&NodeName, LostHellos)> {
+        let gone = self.all.values().filter(|member| member.is_gone && !self.is_alive(&member.node));
+        let once_heard = gone.filter_map(|member| self.last_interface_of(&member.node)).map(|member| {
+            let is_dead = !member.has_left && !member.liveness.has_kernel;
+            (&member.node, LostHellos { last_hello: member.sequence, is_dead })
+        });
+
+        let should_hear_all = !self.is_starting() && !self.lack_hellos();
+        let senders = self.expected.iter().filter(move |other| should_hear_all && other.sends_hellos);
+        let never_heard = senders.filter(|other| self.last_interface_of(&other.node).is_none());
+        once_heard.chain(never_heard.map(|other| (&other.node, LostHellos { last_hello: 0, is_dead: false })))
     }
 
     /// The nodes that can own vips.

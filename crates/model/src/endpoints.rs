@@ -1,11 +1,14 @@
 //! The endpoints of a Service.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::hash::fnv;
-use crate::{IpFamily, NodeName, ShortVec};
+use crate::service::SPEAKER_PORTS;
+use crate::{IpFamily, NodeName, Port, PortName, ShortVec, Transport};
 
 /// The weight of a route counts at most this many endpoints of a Service on one node. Chosen: a node has 110 pods by
 /// default, each with an endpoint in two families.
@@ -43,6 +46,38 @@ pub struct Endpoint {
     pub terminating: bool,
 }
 
+/// The addresses and ports to which kube-proxy translates connections, from one EndpointSlice.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SliceTargets {
+    /// The ports of the pods, each with the name of its port in the Service. Slices of one Service can differ here.
+    pub ports: Box<[(PortName, Port)]>,
+    /// All endpoints, in any state.
+    pub pods: Box<[PodAddress]>,
+}
+
+impl SliceTargets {
+    /// The limit of `ports`: as many as speakers read of a Service.
+    pub const MAX_PORTS: usize = SPEAKER_PORTS;
+
+    /// The port of the pods for a port of the Service. kube-proxy matches both name and transport.
+    #[must_use]
+    pub fn target_port(&self, name: &str, transport: Transport) -> Option<u16> {
+        let (_, port) = self.ports.iter().find(|(own, port)| own == name && port.transport == transport)?;
+        Some(port.number)
+    }
+}
+
+/// The address of one endpoint.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PodAddress {
+    /// The first address, the only one that kube-proxy reads.
+    pub address: IpAddr,
+    /// See [`Endpoint::node`].
+    pub node: Option<NodeName>,
+    /// See [`Endpoint::ready`].
+    pub ready: bool,
+}
+
 /// Every endpoint of one Service, from all its EndpointSlices.
 ///
 /// A tenant decides the number of endpoints, and a speaker decides in the thread that sends hellos. So no query of a
@@ -55,6 +90,8 @@ pub struct Endpoints {
     ready: ShortVec<IpFamily>,
     /// For each family and node, the index of one usable endpoint. Sorted by family, then node.
     usable: ShortVec<usize>,
+    /// Sorted.
+    targets: ShortVec<Arc<SliceTargets>>,
 }
 
 impl Endpoints {
@@ -69,12 +106,25 @@ impl Endpoints {
             .into_iter()
             .filter(|family| endpoints.iter().any(|endpoint| endpoint.ready && endpoint.family == *family))
             .collect();
-        let mut all = Self { endpoints, ready, usable: ShortVec::new() };
+        let mut all = Self { endpoints, ready, usable: ShortVec::new(), targets: ShortVec::new() };
         all.usable = all.index_usable();
         all
     }
 
-    /// Computes `usable` from the other two fields.
+    /// Adds the targets of all slices, in any order.
+    #[must_use]
+    pub fn with_targets(self, mut targets: ShortVec<Arc<SliceTargets>>) -> Self {
+        targets.sort();
+        Self { targets, ..self }
+    }
+
+    /// The targets of each slice. Empty if kube-proxy may choose otherwise than at random among all ready pods.
+    #[must_use]
+    pub fn targets(&self) -> &[Arc<SliceTargets>] {
+        &self.targets
+    }
+
+    /// Computes `usable` from `endpoints` and `ready`.
     fn index_usable(&self) -> ShortVec<usize> {
         let endpoints = &self.endpoints;
         let mut usable: Vec<usize> = (0..endpoints.len()).filter(|n| self.is_usable(&endpoints[*n])).collect();

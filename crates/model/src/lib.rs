@@ -53,7 +53,7 @@ pub mod well_known;
 pub use address::{AddressRange, IpFamily, Pool, PoolSize, Prefix, is_subnet, predecessor, successor};
 pub use bgp::{BgpConf, BgpPeer, ConfNodes, NodeSession, PeerNodes, SessionError};
 pub use eip::{Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing};
-pub use endpoints::{Endpoint, Endpoints, PodKey};
+pub use endpoints::{Endpoint, Endpoints, PodAddress, PodKey, SliceTargets};
 pub use event::{Event, EventType};
 pub use hash::{SplitMix64, fnv, seeded_fnv};
 pub use hello_key::HelloKey;
@@ -64,7 +64,7 @@ pub use mac::MacAddr;
 pub use names::{EipName, InterfaceName, NamespaceName, NodeName, ServiceId};
 pub use node::{DrainCause, Namespace, Node};
 pub use other_load_balancer::{OtherLoadBalancer, Product};
-pub use owner::{Candidacy, Carrier, Health};
+pub use owner::{Candidacy, Carrier, Health, LostHellos};
 pub use patch::{
     Change, ConditionWrite, EipPatch, EipStatusText, ObjectPatch, ServicePatch, ShownNodes, TimedCondition,
     WriteOutcome,
@@ -83,10 +83,14 @@ pub use record::{Allocated, Record};
 pub use rendezvous::{NodeKey, VipKey, compare_preference};
 pub use request::{Request, RequestDetails, RequestSource};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
-pub use rules::{Hop, NeighborEntry, PathProbe, ProbeTag, Rejected, Replies, ReturnPath, RoutingNumbers, Rules};
+pub use rules::{
+    FailoverPort, Hop, NeighborEntry, Outage, PathProbe, PodFailover, ProbeTag, Rejected, Replies, ReturnPath,
+    RoutingNumbers, Rules,
+};
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{
-    Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, Service, ShortVec, TrafficPolicy, Transport,
+    Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, PortName, Service, ShortVec, TrafficPolicy,
+    Transport,
 };
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::Snapshot;

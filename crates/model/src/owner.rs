@@ -38,6 +38,15 @@ pub enum Carrier {
     Lost,
 }
 
+/// The hellos of another node have stopped on one LAN.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LostHellos {
+    /// The sequence number of the last hello, or 0 if none has arrived. It tells two outages of a node apart.
+    pub last_hello: u64,
+    /// True if the speaker was found dead, and the node's kernel has answered no probe of this node.
+    pub is_dead: bool,
+}
+
 /// What a speaker says in its hellos about its link to the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Health {

@@ -26,6 +26,41 @@ pub struct Rules {
     pub rejected: Option<Rejected>,
     /// `None` if no vip has a usable gateway.
     pub replies: Option<Replies>,
+    /// `None` unless kube-proxy would choose a pod on a dead node.
+    pub pod_failover: Option<PodFailover>,
+}
+
+/// The ports for which this node chooses the pod instead of kube-proxy (`docs/design/pod-failover.md`).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PodFailover {
+    /// The bit of the packet mark for which kube-proxy masquerades a connection.
+    pub masquerade_mark: u32,
+    /// Not empty.
+    pub ports: Vec<FailoverPort>,
+}
+
+/// A TCP or UDP port of one Service on one vip.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailoverPort {
+    /// The address.
+    pub vip: IpAddr,
+    /// The port of the Service.
+    pub port: Port,
+    /// True if a dead node has owned the vip. Its flows are then new to this node.
+    pub has_moved: bool,
+    /// The pods for new connections, each with its own port. Not empty.
+    pub living: Vec<SocketAddr>,
+    /// The pods on dead nodes. None of them is in `living`.
+    pub dead: Vec<(SocketAddr, Outage)>,
+}
+
+/// For how long a node has been dead.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outage {
+    /// New connections avoid its pods. Open ones wait for its return.
+    Short,
+    /// Open connections to its pods end, too.
+    Long,
 }
 
 /// The marks that send replies through the gateways of Eips (`docs/design/return-path.md`).

@@ -22,7 +22,7 @@ pub type ShortVec<T> = smallvec::SmallVec<[T; 1]>;
 /// Speakers read this many ports of a Service. They compare ports in the thread that sends hellos, and a Service may
 /// have 20,000. If two Services have only a later port in common, their vip is announced for both, and the controller
 /// reports the port. Chosen: 10,000 such Services cost a decision less time than a hello interval.
-const SPEAKER_PORTS: usize = 64;
+pub(crate) const SPEAKER_PORTS: usize = 64;
 
 /// The annotation `lb.kubesphere.io/v1alpha1`, which selects the load balancer of a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -95,6 +95,9 @@ pub struct Port {
     /// 1 to 65535.
     pub number: u16,
 }
+
+/// The name by which an EndpointSlice refers to a port of its Service. It is empty for a port without a name.
+pub type PortName = SmolStr;
 
 /// One entry of `status.loadBalancer.ingress`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -202,6 +205,8 @@ pub struct Service {
     pub source_ranges: Option<Box<[Prefix]>>,
     /// The ports.
     pub ports: BTreeSet<Port>,
+    /// The ports that have a name.
+    pub port_names: Box<[(Port, PortName)]>,
     /// `spec.selector`.
     pub selector: Labels,
     /// The labels, for `serviceSelector`.
@@ -305,6 +310,7 @@ impl Service {
 
         if let Some(first_unread) = self.ports.iter().nth(SPEAKER_PORTS).copied() {
             self.ports.split_off(&first_unread);
+            self.port_names = self.port_names.into_iter().filter(|(port, _)| *port < first_unread).collect();
         }
         self.trim_conditions();
         self.ingress.shrink_to_fit();
@@ -341,6 +347,12 @@ impl Service {
         for condition in &mut self.conditions {
             condition.message = String::new();
         }
+    }
+
+    /// The name of one of its ports.
+    #[must_use]
+    pub fn port_name(&self, port: Port) -> &str {
+        self.port_names.iter().find(|(named, _)| *named == port).map_or("", |(_, name)| name)
     }
 
     /// True if [`Service::trimmed`] may have removed ports.

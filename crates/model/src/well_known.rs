@@ -68,6 +68,8 @@ pub mod label {
     pub const EXCLUDE_FROM_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
     /// On an EndpointSlice, from Kubernetes: its Service.
     pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
+    /// On a Service and its EndpointSlices, from Kubernetes: another proxy than kube-proxy handles the Service.
+    pub const SERVICE_PROXY_NAME: &str = "service.kubernetes.io/service-proxy-name";
 }
 
 /// Taints of nodes, from Kubernetes.

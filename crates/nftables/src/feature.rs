@@ -5,16 +5,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Hop, IpFamily, Pool, Port, Rejected, Replies, ReturnPath, Rules, Transport, successor};
+use ironlb_model::{
+    FailoverPort, Hop, IpFamily, Outage, PodFailover, Pool, Port, Rejected, Replies, ReturnPath, Rules, Transport,
+    successor,
+};
 use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, LocalOut, PostRouting, PreRouting};
 use netlink_packet_netfilter::nftables::Operator::GreaterThan;
 
 use crate::rule::Field::{
-    self, CtDestination, CtDirection, CtMark, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType,
+    self, CtDestination, CtDirection, CtMark, CtPort, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType,
     InInterface, OutInterface, Protocol, Source, SourceNetwork, Ttl,
 };
 use crate::rule::{Object, Rule, by_family, octets};
-use crate::table::{Base, Element, SetKind, TCP, Table};
+use crate::table::{Base, Element, SetKind, TCP, Table, Value};
 
 /// The counter of the packets that this node has forwarded to another node.
 pub const SENT: &str = "sent";
@@ -41,6 +44,9 @@ const SLOW_FOR: Duration = Duration::from_mins(1);
 /// crashes when it reads such a rule.
 const SLOW_PORT_FOR: Duration = Duration::from_secs(10);
 
+/// The sets of [`Feature::Retry`] with these exceptions.
+pub(crate) const SLOW_SETS: [&str; 2] = ["slow", "slow-ports"];
+
 /// The counter of the probes that have passed the firewall of this node, and their UDP port ("discard", RFC 863). They
 /// have TTL 1.
 pub(crate) const PROBES: &str = "probes";
@@ -48,6 +54,9 @@ pub(crate) const PROBE_PORT: u16 = 9;
 
 const UDP: u8 = 17;
 const SCTP: u8 = 132;
+
+/// The key for a port of a Service.
+const PORT_KEY: [Field; 3] = [Destination, Protocol, Field::Port];
 
 /// The key of the map `hops`, which leads to the chain of a vip's ring.
 const HOP_KEY: [Field; 2] = [InInterface, Destination];
@@ -58,6 +67,9 @@ const HOP_KEY: [Field; 2] = [InInterface, Destination];
 const AFTER_CONNTRACK: Base = ("filter", PreRouting, -195);
 const BEFORE_NAT: Base = ("filter", PreRouting, -190);
 const BEFORE_CONNTRACK: Base = ("filter", LocalOut, -300);
+/// The only exception, because the first NAT chain that translates a connection ends the search. No known software uses
+/// this priority.
+const BEFORE_KUBE_PROXY: Base = ("nat", PreRouting, -105);
 const LAST_NAT: Base = ("nat", PreRouting, 100);
 const AFTER_NAT: Base = ("filter", PreRouting, 100);
 /// The kernel routes the packet again if such a chain changes its mark.
@@ -75,7 +87,8 @@ const INVALID: u32 = 1;
 const ESTABLISHED: u32 = 2;
 const NEW: u32 = 8;
 
-/// A value of `ct direction`.
+// The values of `ct direction`.
+const ORIGINAL: u8 = 0;
 const REPLY: u8 = 1;
 
 // The bits of `ct status`.
@@ -85,6 +98,8 @@ const DNAT: u32 = 0x20;
 /// A part of the rules that works without the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Feature {
+    /// Pod failover: connections avoid the pods of dead nodes.
+    Pods,
     /// Replies get the mark that routes them through the gateway of their Eip.
     Gateway,
     /// Connection draining: packets of unknown connections go to the next node.
@@ -98,13 +113,15 @@ pub enum Feature {
 }
 
 impl Feature {
-    /// All features, in the order for loading: without [`Feature::Ping`], [`Feature::Reject`] rejects `ping`.
-    pub const ALL: [Self; 5] = [Self::Gateway, Self::Forward, Self::Retry, Self::Ping, Self::Reject];
+    /// All features, in the order for loading: clients wait for [`Feature::Pods`], and without [`Feature::Ping`],
+    /// [`Feature::Reject`] rejects `ping`.
+    pub const ALL: [Self; 6] = [Self::Pods, Self::Gateway, Self::Forward, Self::Retry, Self::Ping, Self::Reject];
 
     /// The name in tables and messages.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
+            Self::Pods => "pods",
             Self::Gateway => "gateway",
             Self::Forward => "forward",
             Self::Retry => "retry",
@@ -122,6 +139,7 @@ impl Feature {
             table.add_set("external", &[InInterface], SetKind::Plain, interfaces);
         }
         match self {
+            Self::Pods => add_pod_rules(&mut table, rules.pod_failover.as_ref()?),
             Self::Gateway => add_gateway_rules(&mut table, rules.replies.as_ref()?),
             Self::Forward => add_forward_rules(&mut table, rules, rules.hops.as_ref()?),
             Self::Retry => add_retry_rules(&mut table, rules.retried.as_ref()?),
@@ -130,6 +148,58 @@ impl Feature {
         }
         Some(table)
     }
+}
+
+/// Does what kube-proxy does for a new connection, with the living pods only.
+fn add_pod_rules(table: &mut Table, PodFailover { masquerade_mark, ports }: &PodFailover) {
+    let family = table.family;
+    table.add_set("ports", &PORT_KEY, SetKind::Plain, ports.iter().map(|one| port_element(&(one.vip, one.port))));
+    let affected = Rule::new(family).in_set(&PORT_KEY, "ports").in_set(&[InInterface], "external");
+    let masquerade = affected.mark_packet(*masquerade_mark, *masquerade_mark);
+    table.add_chain("prerouting", Some(BEFORE_KUBE_PROXY), [masquerade.goto("choose")]);
+
+    add_choice_chain(table, ports);
+    reset_dead_connections(table, ports);
+}
+
+/// The map `pod-N` has the Nth pod of each port, and its rule matches with the probability 1/N. From the highest N down,
+/// that makes all pods of a port equally likely. A single map with the random number in its key would need a type that
+/// `nft list` cannot print.
+fn add_choice_chain(table: &mut Table, ports: &[FailoverPort]) {
+    let mut maps: BTreeMap<u32, Vec<Element>> = BTreeMap::new();
+    for one in ports {
+        for (number, pod) in (1..).zip(&one.living) {
+            let value = Some(Value::Destination(Box::new(*pod)));
+            maps.entry(number).or_default().push(Element { value, ..port_element(&(one.vip, one.port)) });
+        }
+    }
+
+    let mut rules = Vec::new();
+    for (number, elements) in maps.into_iter().rev() {
+        let name = format!("pod-{number}");
+        table.add_set(&name, &PORT_KEY, SetKind::Destinations, elements);
+        rules.push(Rule::new(table.family).one_in(number).dnat_by_map(&PORT_KEY, &name));
+    }
+    table.add_chain("choose", None, rules);
+}
+
+/// The conntrack entries stay, so an idle connection survives if its node returns.
+fn reset_dead_connections(table: &mut Table, ports: &[FailoverPort]) {
+    let mut elements = Vec::new();
+    for one in ports.iter().filter(|one| one.port.transport == Transport::Tcp) {
+        for (pod, _) in one.dead.iter().filter(|(_, outage)| *outage == Outage::Long) {
+            let (port, pod_port) = (one.port.number.to_be_bytes(), pod.port().to_be_bytes());
+            elements.push(Element::of(&[&octets(one.vip), &port, &octets(pod.ip()), &pod_port]));
+        }
+    }
+
+    // After NAT, the packet has the address and port of its pod. Before routing, because the route to it may be gone.
+    let key = [CtDestination, CtPort, Destination, Field::Port];
+    table.add_set("dead", &key, SetKind::Plain, elements);
+    // A RST of the client passes, so that it closes the entry.
+    let from_client = tcp(table.family).flags(RST, 0).is(CtDirection, ORIGINAL);
+    let to_dead_pod = from_client.in_set(&key, "dead").in_set(&[InInterface], "external");
+    table.add_chain("translated", Some(AFTER_NAT), [to_dead_pod.reset()]);
 }
 
 fn add_gateway_rules(table: &mut Table, replies: &Replies) {
@@ -259,7 +329,7 @@ fn add_hops(table: &mut Table, hops: &[(IpAddr, Hop)]) {
     for (vip, hop) in hops {
         let chain = chains.entry(*hop).or_insert_with(|| chain_name(hop).into());
         let mut element = Element::of(&[&hop.interface.to_ne_bytes(), &octets(*vip)]);
-        element.chain = Some(Arc::clone(chain));
+        element.value = Some(Value::Chain(Arc::clone(chain)));
         elements.push(element);
     }
     table.add_set("hops", &HOP_KEY, SetKind::Verdicts, elements);
@@ -382,8 +452,7 @@ fn add_reject_rules(table: &mut Table, rules: &Rules, rejected: &Rejected) {
 
 /// Adds the chain `ports`, which passes packets for closed ports to the chain `sources`.
 fn add_ports_chain(table: &mut Table, rejected: &Rejected) {
-    let port_key = [Destination, Protocol, Field::Port];
-    table.add_set("open-ports", &port_key, SetKind::Plain, rejected.open_ports.iter().map(port_element));
+    table.add_set("open-ports", &PORT_KEY, SetKind::Plain, rejected.open_ports.iter().map(port_element));
     add_address_set(table, "open-addresses", &rejected.open_addresses);
 
     // No node translates an invalid packet, so it would loop.
@@ -391,7 +460,7 @@ fn add_ports_chain(table: &mut Table, rejected: &Rejected) {
     let to_closed_port = Rule::new(table.family)
         .lacks(CtStatus, DNAT)
         .not_in_set(&[Destination], "open-addresses")
-        .not_in_set(&port_key, "open-ports");
+        .not_in_set(&PORT_KEY, "open-ports");
     table.add_chain("ports", None, [drop_invalid, to_closed_port.goto("sources")]);
 }
 

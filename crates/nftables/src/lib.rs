@@ -3,7 +3,7 @@
 //! Each [`Feature`] has a table of its own for each family, so a kernel that lacks a module loses only one feature.
 //!
 //! Invariants:
-//! - this crate changes only tables that it has created;
+//! - this crate changes only tables that it has created, and deletes only the conntrack entries of [`DeadFlows`];
 //! - each table has the flag `owner`: no other process can change it, and the kernel removes it with its socket;
 //! - each change of a table is one transaction.
 //!
@@ -12,12 +12,14 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::missing_errors_doc)]
 
+mod conntrack;
 mod feature;
 mod loaded;
 mod path_probe;
 mod rule;
 mod table;
 
+pub use conntrack::DeadFlows;
 pub use feature::{Feature, RECEIVED, SENT};
 pub use loaded::LoadedTable;
 pub use path_probe::{ProbeListener, send_probe};

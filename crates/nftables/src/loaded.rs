@@ -15,12 +15,12 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, setsockopt, socket, sockopt,
 };
 
-use crate::feature::{PROBE_PORT, PROBES};
+use crate::feature::{PROBE_PORT, PROBES, SLOW_SETS};
 use crate::rule::{Object, family_number};
-use crate::table::{OBJECT_DATA, Table, object_name};
+use crate::table::{OBJECT_DATA, Table, flush_message, object_name};
 
 /// An error repeats the refused message, which has less than 64 KiB.
-const LONGEST_REPLY: usize = 65 * 1024;
+pub(crate) const LONGEST_REPLY: usize = 65 * 1024;
 
 /// `NFTA_COUNTER_PACKETS`.
 const PACKETS: u16 = 2;
@@ -42,8 +42,7 @@ impl LoadedTable {
     /// The administrator must act: the process lacks `NET_ADMIN`, or the kernel lacks a module or the table flag
     /// `owner` (Linux 5.13).
     pub fn create(name: String, content: Table) -> io::Result<Self> {
-        let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-        let socket = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkNetFilter)?;
+        let socket = open_socket()?;
         let attributes = vec![TableAttribute::Name(name.clone()), TableAttribute::Flags(TableFlags::Owner)];
         let empty = Self { socket, name, content: Table::new(content.family) };
         empty.commit(Some(Message::NewTable(TableMessage { attributes })), content)
@@ -55,6 +54,20 @@ impl LoadedTable {
     /// As for [`LoadedTable::create`]. The table is removed then, because old rules can be wrong.
     pub fn update(self, content: Table) -> io::Result<Self> {
         if self.content == content { Ok(self) } else { self.commit(None, content) }
+    }
+
+    /// Ends all exceptions from SYN retry. A pod that has lost a packet may have died since.
+    ///
+    /// # Errors
+    /// The table is not that of [`Feature::Retry`](crate::Feature::Retry), or the kernel has no memory.
+    pub fn forget_slow_pods(&self) -> io::Result<()> {
+        let mut batch = Vec::new();
+        self.encode(ControlMessage::BatchBegin.into(), &mut batch);
+        for set in SLOW_SETS {
+            self.encode(flush_message(&self.name, set).into(), &mut batch);
+        }
+        self.encode(ControlMessage::BatchEnd.into(), &mut batch);
+        self.exchange(&batch).map(drop)
     }
 
     /// The packets of a counter since the table was created. `None` if the table has no such counter.
@@ -106,13 +119,8 @@ impl LoadedTable {
         let creates = matches!(message, NetfilterMessageInner::NfTables(Message::NewRule(_) | Message::NewSet(_)));
         let subsystem = u8::from(NetfilterSubsystem::NfTables).into();
         let header = NetfilterHeader::new(family_number(self.content.family).into(), 0, subsystem);
-        let mut message = NetlinkMessage::from(NetfilterMessage::new(header, message));
-        message.header.flags = NLM_F_REQUEST | if creates { NLM_F_CREATE | NLM_F_APPEND } else { 0 };
-        message.finalize();
-
-        let start = bytes.len();
-        bytes.resize(start + message.buffer_len(), 0);
-        message.serialize(&mut bytes[start..]);
+        let flags = if creates { NLM_F_CREATE | NLM_F_APPEND } else { 0 };
+        encode_request(NetfilterMessage::new(header, message), flags, bytes);
     }
 
     /// Returns the first reply. The kernel handles the request during `send`, and does not reply to a successful
@@ -134,6 +142,23 @@ impl LoadedTable {
             _ => Err(io::ErrorKind::InvalidData.into()),
         }
     }
+}
+
+/// A socket that never blocks on a reply, because the kernel handles each request during `send`.
+pub(crate) fn open_socket() -> io::Result<OwnedFd> {
+    let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+    Ok(socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkNetFilter)?)
+}
+
+/// Appends a request to `bytes`.
+pub(crate) fn encode_request(message: NetfilterMessage, flags: u16, bytes: &mut Vec<u8>) {
+    let mut message = NetlinkMessage::from(message);
+    message.header.flags = NLM_F_REQUEST | flags;
+    message.finalize();
+
+    let start = bytes.len();
+    bytes.resize(start + message.buffer_len(), 0);
+    message.serialize(&mut bytes[start..]);
 }
 
 /// Sends a datagram that the table counts in [`PROBES`] and drops, unless a firewall drops it first.

@@ -26,6 +26,10 @@ const NFTA_DYNSET_SREG_KEY: u16 = 4;
 const NFTA_NAT_TYPE: u16 = 1;
 const NFTA_NAT_FAMILY: u16 = 2;
 const NFTA_NAT_REG_ADDR_MIN: u16 = 3;
+const NFTA_NAT_REG_PROTO_MIN: u16 = 5;
+const NFTA_NG_DREG: u16 = 1;
+const NFTA_NG_MODULUS: u16 = 2;
+const NFTA_NG_TYPE: u16 = 3;
 const NFTA_OBJREF_IMM_TYPE: u16 = 1;
 const NFTA_OBJREF_IMM_NAME: u16 = 2;
 const NFTA_REJECT_TYPE: u16 = 1;
@@ -37,10 +41,12 @@ const NFT_CT_DIRECTION: u32 = 1;
 const NFT_CT_STATUS: u32 = 2;
 const NFT_CT_MARK: u32 = 3;
 const NFT_CT_PROTOCOL: u32 = 10;
+const NFT_CT_PROTO_DST: u32 = 12;
 const NFT_CT_DST_IP: u32 = 20;
 const NFT_CT_DST_IP6: u32 = 22;
 const NFT_DYNSET_OP_UPDATE: u32 = 1;
 const NFT_NAT_DNAT: u32 = 1;
+const NFT_NG_RANDOM: u32 = 1;
 const NFT_REJECT_ICMP_UNREACH: u32 = 0;
 const NFT_REJECT_TCP_RST: u32 = 1;
 
@@ -70,6 +76,8 @@ pub(crate) enum Field {
     CtProtocol,
     /// The destination before NAT.
     CtDestination,
+    /// The destination port before NAT.
+    CtPort,
 }
 
 impl Field {
@@ -78,7 +86,7 @@ impl Field {
         match self {
             Self::Source | Self::SourceNetwork(_) | Self::Destination | Self::CtDestination => by_family(family, 4, 16),
             Self::InInterface | Self::OutInterface | Self::CtState | Self::CtStatus | Self::Mark | Self::CtMark => 4,
-            Self::SourcePort | Self::Port => 2,
+            Self::SourcePort | Self::Port | Self::CtPort => 2,
             Self::Protocol
             | Self::Ttl
             | Self::TcpFlags
@@ -111,6 +119,7 @@ impl Field {
             Self::CtStatus => Location::Conntrack(NFT_CT_STATUS),
             Self::CtProtocol => Location::Conntrack(NFT_CT_PROTOCOL),
             Self::CtDestination => Location::Conntrack(by_family(family, NFT_CT_DST_IP, NFT_CT_DST_IP6)),
+            Self::CtPort => Location::Conntrack(NFT_CT_PROTO_DST),
         }
     }
 }
@@ -237,12 +246,34 @@ impl Rule {
     }
 
     pub(crate) fn dnat(self, to: IpAddr) -> Self {
-        let attributes = [
+        self.immediate(Register::Reg1, DataAttribute::Value(octets(to))).translate(None)
+    }
+
+    /// Translates the destination to the address and port that the map has for the key. The rule ends if it has none.
+    pub(crate) fn dnat_by_map(self, key: &[Field], map: &str) -> Self {
+        let port_register = u32::from(Register::Reg32_00) + Field::Destination.length(self.family) / 4;
+        self.look_up(key, map, Lookup::DestinationRegister(Register::Reg1)).translate(Some(port_register))
+    }
+
+    /// The new destination address is in the first register.
+    fn translate(self, port_register: Option<u32>) -> Self {
+        let mut attributes = vec![
             number(NFTA_NAT_TYPE, NFT_NAT_DNAT),
             number(NFTA_NAT_FAMILY, family_number(self.family).into()),
             number(NFTA_NAT_REG_ADDR_MIN, Register::Reg1.into()),
         ];
-        self.immediate(Register::Reg1, DataAttribute::Value(octets(to))).with_untyped("nat", attributes)
+        attributes.extend(port_register.map(|register| number(NFTA_NAT_REG_PROTO_MIN, register)));
+        self.with_untyped("nat", attributes)
+    }
+
+    /// Matches at random, with the probability 1/`count`.
+    pub(crate) fn one_in(self, count: u32) -> Self {
+        let attributes = [
+            number(NFTA_NG_DREG, Register::Reg1.into()),
+            number(NFTA_NG_MODULUS, count),
+            number(NFTA_NG_TYPE, NFT_NG_RANDOM),
+        ];
+        self.with_untyped("numgen", attributes).test(Operator::Equal, vec![0; 4])
     }
 
     pub(crate) fn reset(self) -> Self {
@@ -298,7 +329,7 @@ impl Rule {
             }
             Location::Conntrack(key) => {
                 let mut attributes = vec![number(NFTA_CT_DREG, register.into()), number(NFTA_CT_KEY, key)];
-                if field == Field::CtDestination {
+                if matches!(field, Field::CtDestination | Field::CtPort) {
                     // Direction 0 is the original one, which has the addresses before NAT.
                     attributes.push(DefaultNla::new(NFTA_CT_DIRECTION, vec![0]));
                 }

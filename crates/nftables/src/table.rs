@@ -1,6 +1,7 @@
 //! The content of a table, and the netlink messages that turn one content into another.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use netlink_packet_netfilter::nftables::{
 use nix::libc;
 use smallvec::SmallVec;
 
-use crate::rule::{Field, Object, Rule, by_family, family_number, goto, number, text};
+use crate::rule::{Field, Object, Rule, by_family, family_number, goto, number, octets, text};
 
 pub(crate) const TCP: u8 = 6;
 
@@ -58,6 +59,8 @@ pub(crate) enum SetKind {
     Plain,
     /// Each element names a chain.
     Verdicts,
+    /// Each element has an address and a port.
+    Destinations,
     /// The elements are in turn the first address of a range, and the first address after it.
     Ranges,
     /// Rules add the elements, which expire after this time.
@@ -67,7 +70,25 @@ pub(crate) enum SetKind {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Element {
     pub(crate) key: SmallVec<[u8; 16]>,
-    pub(crate) chain: Option<Arc<str>>,
+    pub(crate) value: Option<Value>,
+}
+
+/// What a map has for a key. Both kinds are pointers, because most of the many elements have no value.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Value {
+    Chain(Arc<str>),
+    Destination(Box<SocketAddr>),
+}
+
+impl Value {
+    fn encode(&self) -> DataAttribute {
+        match self {
+            Self::Chain(chain) => goto(chain),
+            Self::Destination(to) => {
+                DataAttribute::Value(Element::of(&[&octets(to.ip()), &to.port().to_be_bytes()]).key.to_vec())
+            }
+        }
+    }
 }
 
 impl Element {
@@ -78,7 +99,7 @@ impl Element {
             key.extend_from_slice(part);
             key.resize(key.len().next_multiple_of(4), 0);
         }
-        Self { key, chain: None }
+        Self { key, value: None }
     }
 }
 
@@ -167,8 +188,8 @@ impl Set {
     fn definition(&self, family: IpFamily, id: u32) -> Vec<SetAttribute> {
         let mut attributes = vec![
             SetAttribute::Id(id),
-            SetAttribute::KeyType(self.key_type(family)),
-            SetAttribute::KeyLen(self.key.iter().map(|field| field.length(family).next_multiple_of(4)).sum()),
+            SetAttribute::KeyType(data_type(&self.key, family)),
+            SetAttribute::KeyLen(data_length(&self.key, family)),
         ];
         if self.key == [Field::InInterface] {
             // Tells `nft list` that the key has the byte order of the host (`NFTNL_UDATA_SET_KEYBYTEORDER`).
@@ -180,6 +201,11 @@ impl Set {
             SetKind::Verdicts => {
                 attributes.extend([SetAttribute::Flags(SetFlags::Map), SetAttribute::DataType(libc::NFT_DATA_VERDICT)]);
             }
+            SetKind::Destinations => attributes.extend([
+                SetAttribute::Flags(SetFlags::Map),
+                SetAttribute::DataType(data_type(&[Field::Destination, Field::Port], family)),
+                SetAttribute::DataLen(data_length(&[Field::Destination, Field::Port], family)),
+            ]),
             SetKind::Ranges => attributes.push(SetAttribute::Flags(SetFlags::Interval)),
             SetKind::Dynamic(timeout) => attributes.extend([
                 SetAttribute::Flags(SetFlags::Timeout | SetFlags::Eval),
@@ -188,21 +214,6 @@ impl Set {
             ]),
         }
         attributes
-    }
-
-    /// Only `nft list` reads the type. It has six bits for each field (`datatype.h` of nftables).
-    fn key_type(&self, family: IpFamily) -> u32 {
-        let mut key_type = 0;
-        for field in &self.key {
-            let field_type = match field {
-                Field::InInterface | Field::OutInterface => 20,
-                Field::Protocol => 12,
-                Field::Port => 13,
-                _ => by_family(family, 7, 8),
-            };
-            key_type = key_type << 6 | field_type;
-        }
-        key_type
     }
 
     /// Deletes the elements that `new` lacks.
@@ -218,7 +229,7 @@ impl Set {
         let old_elements = old.map(|old| old.elements.as_slice()).unwrap_or_default();
         for chunk in self.difference(old_elements).chunks(ELEMENTS_IN_MESSAGE) {
             let elements =
-                chunk.iter().map(|(index, Element { key, chain })| self.encode_element(*index, key, chain.as_deref()));
+                chunk.iter().map(|(index, Element { key, value })| self.encode_element(*index, key, value.as_ref()));
             send(Message::NewSetElement(elements_message(table, name, elements.collect())));
         }
     }
@@ -241,16 +252,41 @@ impl Set {
         missing
     }
 
-    fn encode_element(&self, index: usize, key: &[u8], chain: Option<&str>) -> ListAttribute<SetElementAttribute> {
+    fn encode_element(&self, index: usize, key: &[u8], value: Option<&Value>) -> ListAttribute<SetElementAttribute> {
         let mut attributes = vec![SetElementAttribute::Key(DataAttribute::Value(key.to_vec()))];
-        if let Some(chain) = chain {
-            attributes.push(SetElementAttribute::Data(goto(chain)));
+        if let Some(value) = value {
+            attributes.push(SetElementAttribute::Data(value.encode()));
         }
         if self.kind == SetKind::Ranges && index % 2 == 1 {
             attributes.push(SetElementAttribute::Flags(SetElementFlags::IntervalEnd));
         }
         ListAttribute::Element(attributes)
     }
+}
+
+/// Only `nft list` reads the type. It has six bits for each field (`datatype.h` of nftables).
+fn data_type(fields: &[Field], family: IpFamily) -> u32 {
+    let mut data_type = 0;
+    for field in fields {
+        let field_type = match field {
+            Field::InInterface | Field::OutInterface => 20,
+            Field::Protocol => 12,
+            Field::Port | Field::CtPort => 13,
+            _ => by_family(family, 7, 8),
+        };
+        data_type = data_type << 6 | field_type;
+    }
+    data_type
+}
+
+fn data_length(fields: &[Field], family: IpFamily) -> u32 {
+    fields.iter().map(|field| field.length(family).next_multiple_of(4)).sum()
+}
+
+/// Without a list of elements, this message deletes all of them.
+pub(crate) fn flush_message(table: &str, set: &str) -> Message {
+    let attributes = vec![SetElementList::Table(table.into()), SetElementList::Set(set.into())];
+    Message::DeleteSetElement(SetElementMessage { attributes })
 }
 
 fn elements_message(table: &str, set: &str, elements: Vec<ListAttribute<SetElementAttribute>>) -> SetElementMessage {
@@ -293,7 +329,7 @@ fn object_data(object: Object, family: IpFamily) -> DefaultNla {
     nested(OBJECT_DATA, &attributes)
 }
 
-fn nested(kind: u16, attributes: &[DefaultNla]) -> DefaultNla {
+pub(crate) fn nested(kind: u16, attributes: &[DefaultNla]) -> DefaultNla {
     let mut bytes = vec![0; attributes.buffer_len()];
     attributes.emit(&mut bytes);
     DefaultNla::new(kind | NLA_F_NESTED, bytes)

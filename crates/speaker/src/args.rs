@@ -100,14 +100,18 @@ pub struct Args {
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = boot_delay)]
     pub boot_delay: Duration,
 
-    /// Whether to load nftables rules for connection draining, SYN retry, ping, closed ports and gateways. Requires the
-    /// NET_ADMIN capability.
+    /// Whether to load nftables rules for connection draining, pod failover, SYN retry, ping, closed ports and
+    /// gateways. Requires the NET_ADMIN capability.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub nftables: bool,
 
     /// Whether open connections survive a planned move of their address. Must be the same on all speakers.
     #[arg(long, value_enum, default_value = "auto")]
     pub connection_draining: ConnectionDrainingArg,
+
+    /// Whether connections avoid the pods of a dead node until Kubernetes notices the failure.
+    #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
+    pub pod_failover: bool,
 
     /// Mask of the packet and connection mark bits to use for Eip gateways, in hexadecimal. Must consist of five or
     /// more adjacent bits.

@@ -1,7 +1,7 @@
 //! Asks kube-proxy on this node whether it serves Services, until the answer is yes. `announce/src/kube_proxy.rs` says
 //! why.
 //!
-//! Also asks now and then whether kube-proxy works at all, and in which mode.
+//! Also asks now and then whether kube-proxy works at all, and with which settings.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -30,8 +30,8 @@ const HEALTH: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1025
 /// Where kube-proxy reports its mode, unless its configuration names another address.
 const METRICS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10249);
 
-/// In bytes. Chosen: ten times the responses of kube-proxy.
-const LONGEST_RESPONSE: u64 = 4096;
+/// In bytes. Chosen: on k3s, `/configz` also has the configuration of the kubelet, and needs about 6 KiB.
+const LONGEST_RESPONSE: u64 = 65_536;
 
 /// The time between two probes whether kube-proxy works, and the number of missing answers after which it does not.
 /// Chosen: an upgrade of kube-proxy changes nothing.
@@ -170,27 +170,48 @@ async fn is_ok(address: SocketAddr, path: &str) -> bool {
     matches!(get(address, path, REQUEST_TIMEOUT).await, Some((200, _)))
 }
 
-/// Reads the mode of kube-proxy now, and again after each `pause`. A known mode stays while kube-proxy is down, because
-/// its rules stay.
-pub(crate) async fn follow_mode(pause: Duration) -> watch::Receiver<ProxyMode> {
-    let (found, modes) = watch::channel(read_mode(pause).await.unwrap_or(ProxyMode::Unknown));
+/// What the nftables rules need to know of kube-proxy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ProxySettings {
+    pub(crate) mode: ProxyMode,
+    /// The packet mark for which it masquerades. `None` if that is unknown.
+    pub(crate) masquerade_mark: Option<u32>,
+}
+
+/// Reads the settings of kube-proxy now, and again after each `pause`. Known settings stay while kube-proxy is down,
+/// because its rules stay.
+pub(crate) async fn follow_settings(pause: Duration) -> watch::Receiver<ProxySettings> {
+    let unknown = ProxySettings { mode: ProxyMode::Unknown, masquerade_mark: None };
+    let (found, settings) = watch::channel(read_settings(pause).await.unwrap_or(unknown));
     tokio::spawn(async move {
         while timeout(pause, found.closed()).await.is_err() {
-            if let Some(mode) = read_mode(pause).await {
-                send_if_changed(&found, mode);
+            if let Some(settings) = read_settings(pause).await {
+                send_if_changed(&found, settings);
             }
         }
     });
-    modes
+    settings
 }
 
-async fn read_mode(within: Duration) -> Option<ProxyMode> {
-    let (200, mode) = get(METRICS, "/proxyMode", within).await? else { return None };
-    Some(match mode.trim() {
-        "iptables" | "nftables" => ProxyMode::Netfilter,
-        "ipvs" => ProxyMode::Ipvs,
-        _ => ProxyMode::Unknown,
-    })
+async fn read_settings(within: Duration) -> Option<ProxySettings> {
+    let (200, name) = get(METRICS, "/proxyMode", within).await? else { return None };
+    let (mode, masquerade_mark) = match name.trim() {
+        name @ ("iptables" | "nftables") => {
+            let (_, configuration) = get(METRICS, "/configz", within).await?;
+            (ProxyMode::Netfilter, masquerade_mark(&configuration, name))
+        }
+        "ipvs" => (ProxyMode::Ipvs, None),
+        _ => (ProxyMode::Unknown, None),
+    };
+    Some(ProxySettings { mode, masquerade_mark })
+}
+
+/// Reads the response of `/configz`. Each mode has its own setting.
+fn masquerade_mark(configuration: &str, mode: &str) -> Option<u32> {
+    // The case of the names depends on the version of kube-proxy.
+    let configuration: serde_json::Value = serde_json::from_str(&configuration.to_ascii_lowercase()).ok()?;
+    let bit = configuration.get("kubeproxy.config.k8s.io")?.get(mode)?.get("masqueradebit")?.as_u64()?;
+    1_u32.checked_shl(bit.try_into().ok()?)
 }
 
 fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
@@ -205,7 +226,8 @@ fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
 async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
     let response = async {
         let mut stream = TcpStream::connect(address).await?;
-        let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+        // With HTTP/1.0, a long body is not split into chunks, and the server closes the connection.
+        let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
         let mut response = String::new();
         stream.take(LONGEST_RESPONSE).read_to_string(&mut response).await?;
@@ -240,7 +262,7 @@ mod tests {
         for status in statuses {
             let (mut stream, head) = accept(listener).await;
             assert!(
-                head.starts_with("GET /healthz HTTP/1.1\r\n") || head.starts_with("GET /livez HTTP/1.1\r\n"),
+                head.starts_with("GET /healthz HTTP/1.0\r\n") || head.starts_with("GET /livez HTTP/1.0\r\n"),
                 "{head}"
             );
             let body = r#"{"service": {"namespace": "default", "name": "web"}, "localEndpoints": 1}"#;
@@ -322,6 +344,25 @@ mod tests {
                     assert_eq!(found.ok().map(|works| *works.unwrap()), Some(Some(expected)), "{livez} {healthz}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn the_masquerade_mark_is_that_of_the_mode() {
+        let both = r#"{"IPTables": {"MasqueradeBit": 14}, "NFTables": {"MasqueradeBit": 3}}"#;
+        for (settings, mode, mark) in [
+            (both, "iptables", Some(0x4000)),
+            (both, "nftables", Some(8)),
+            (r#"{"iptables": {"masqueradeBit": 0}}"#, "iptables", Some(1)),
+            (r#"{"iptables": {"masqueradeBit": 32}}"#, "iptables", None),
+            (r#"{"iptables": {"masqueradeBit": null}}"#, "iptables", None),
+            ("404 page not found", "iptables", None),
+        ] {
+            assert_eq!(
+                masquerade_mark(&format!(r#"{{"kubeproxy.config.k8s.io": {settings}}}"#), mode),
+                mark,
+                "{settings}"
+            );
         }
     }
 

@@ -11,16 +11,18 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{ConnectionDraining, GatewayProblem, NodeProbes, ProxyMode, RuleInputs, RulePlan};
+use ironlb_announce::{ConnectionDraining, DeadNodes, GatewayProblem, NodeProbes, ProxyMode, RuleInputs, RulePlan};
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
-use ironlb_model::{BlockedPath, InterfaceName, Interfaces, IpFamily, RoutingNumbers, Timestamp, WallTime};
+use ironlb_model::{
+    BlockedPath, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Outage, RoutingNumbers, Timestamp, WallTime,
+};
 use ironlb_nftables::Feature;
 use ironlb_telemetry::fields;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 pub(crate) use self::missing::MissingRules;
 use self::missing::Obstacles;
@@ -28,7 +30,7 @@ use self::paths::PathProber;
 use self::routing::Routing;
 pub(crate) use self::tables::Packets;
 use self::tables::Tables;
-use crate::kube_proxy;
+use crate::kube_proxy::{self, ProxySettings};
 use crate::state_directory::StateDirectory;
 
 /// How often counters, sysctls and the mode of kube-proxy are read. Chosen: after a boot, kube-proxy may start later
@@ -53,6 +55,7 @@ pub(crate) struct RuleSettings {
     pub(crate) is_enabled: bool,
     pub(crate) numbers: RoutingNumbers,
     pub(crate) draining: ConnectionDraining,
+    pub(crate) pod_failover: bool,
 }
 
 /// What the rules of this node do now. The default is a node without rules.
@@ -67,6 +70,8 @@ pub(crate) struct RulesStatus {
     pub(crate) blocked_paths: BTreeSet<BlockedPath>,
     pub(crate) passed_request: Option<Timestamp>,
     pub(crate) missing: Option<(MissingRules, WallTime)>,
+    /// Set while pod failover is in effect: the dead nodes, and since when.
+    pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
     is_enabled: bool,
     gateway_table_error: Option<String>,
     refused_gateways: BTreeMap<IpAddr, String>,
@@ -136,13 +141,14 @@ struct Channels {
 struct RulesLoop {
     settings: RuleSettings,
     channels: Channels,
-    proxy_mode: watch::Receiver<ProxyMode>,
+    proxy: watch::Receiver<ProxySettings>,
     tables: Tables,
     routing: Routing,
     paths: PathProber,
     status: RulesStatus,
-    /// The sockets for `node_probes`.
+    /// The sockets for `dead_nodes` and `node_probes`.
     lans: Lans,
+    dead_nodes: DeadNodes,
     node_probes: NodeProbes,
     nodes_to_probe: BTreeSet<(InterfaceName, IpAddr)>,
     check_at: Timestamp,
@@ -154,18 +160,19 @@ struct RulesLoop {
 
 impl RulesLoop {
     async fn new(settings: RuleSettings, channels: Channels, tables: Tables, routing: Routing) -> Self {
-        let proxy_mode = kube_proxy::follow_mode(CHECK_INTERVAL).await;
+        let proxy = kube_proxy::follow_settings(CHECK_INTERVAL).await;
         let status = channels.status.borrow().clone();
         let lans = Lans::new(channels.interfaces.clone());
         Self {
             settings,
             channels,
-            proxy_mode,
+            proxy,
             tables,
             routing,
             paths: PathProber::default(),
             status,
             lans,
+            dead_nodes: DeadNodes::default(),
             node_probes: NodeProbes::default(),
             nodes_to_probe: BTreeSet::new(),
             check_at: Timestamp::ZERO,
@@ -184,17 +191,17 @@ impl RulesLoop {
                     Ok(()) => self.on_decision().await,
                     Err(_) => return self.routing.exit().await,
                 },
-                Ok(()) = self.proxy_mode.changed() => self.load_rules().await,
+                Ok(()) = self.proxy.changed() => self.load_rules().await,
                 () = clock::sleep_until(self.remove_at) => self.on_removal_due(),
                 () = clock::sleep_until(Some(self.check_at)) => self.on_check_due().await,
                 () = clock::sleep_until(Some(self.probe_at)), if is_probing => self.on_node_probes_due().await,
+                () = clock::sleep_until(self.dead_nodes.probe_at()) => self.on_dead_node_probes_due().await,
+                () = clock::sleep_until(self.dead_nodes.update_at()) => self.load_rules().await,
                 () = clock::sleep_until(self.paths.checks.poll_timeout()) => self.on_path_probes_due().await,
                 heard = self.lans.heard() => self.on_frame(heard).await,
             }
 
-            if self.nodes_to_probe.is_empty() {
-                self.stop_node_probes();
-            }
+            self.stop_unused_probes();
             self.publish_status();
         }
     }
@@ -207,6 +214,9 @@ impl RulesLoop {
         } else {
             self.remove_at = Some(clock::now() + KEPT_FOR);
             self.routing.stand_by();
+            self.dead_nodes = DeadNodes::default();
+            self.tables.end_pod_failover();
+            self.status.set_avoided(BTreeMap::new());
         }
     }
 
@@ -240,11 +250,20 @@ impl RulesLoop {
 
         let has_node_died = self.node_probes.next_round(&self.nodes_to_probe);
         for (interface, address, to) in self.node_probes.due() {
-            if let Err(error) = self.lans.resolve(interface, address, to) {
-                debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot probe a node");
-            }
+            probe(&mut self.lans, interface, address, to);
         }
         if has_node_died {
+            self.tables.forget_slow_pods();
+            self.load_rules().await;
+        }
+    }
+
+    async fn on_dead_node_probes_due(&mut self) {
+        let before = self.dead_nodes.outages();
+        for (interface, address, to) in self.dead_nodes.next_probes(clock::now()) {
+            probe(&mut self.lans, &interface, address, to);
+        }
+        if self.dead_nodes.outages() != before {
             self.load_rules().await;
         }
     }
@@ -257,8 +276,13 @@ impl RulesLoop {
     }
 
     async fn on_frame(&mut self, heard: Heard) {
-        let Heard::Host { interface, address, source } = heard else { return };
-        let has_changed = self.node_probes.hear(interface, address, source);
+        let has_changed = match heard {
+            Heard::Hello { interface, .. } => self.dead_nodes.hear(&interface, None, clock::now()),
+            Heard::Host { interface, address, source } => {
+                let has_returned = self.dead_nodes.hear(&interface, Some((address, source)), clock::now());
+                self.node_probes.hear(interface, address, source) || has_returned
+            }
+        };
         if has_changed {
             self.load_rules().await;
         }
@@ -268,15 +292,18 @@ impl RulesLoop {
     async fn load_rules(&mut self) {
         let Some(decision) = self.channels.decisions.borrow().clone() else { return };
         let interfaces = Arc::clone(&self.channels.interfaces.borrow());
-        let proxy = *self.proxy_mode.borrow();
+        let proxy = *self.proxy.borrow();
         let inputs = RuleInputs {
             snapshot: &decision.snapshot,
             is_current: decision.is_current,
+            is_behind: decision.is_behind,
             step: &decision.step,
             report: &decision.report.shared,
             heard: &decision.heard,
+            lost: &decision.lost,
             interfaces: &interfaces,
-            proxy,
+            proxy: proxy.mode,
+            masquerade_mark: proxy.masquerade_mark.filter(|_| self.settings.pod_failover),
             probes: &self.node_probes,
             numbers: self.settings.numbers,
             draining: self.settings.draining,
@@ -285,24 +312,31 @@ impl RulesLoop {
         self.paths.checks.update(&inputs, &decision.move_requests);
         self.status.blocked_paths = self.paths.checks.blocked();
 
+        self.dead_nodes.update(&inputs, clock::now());
         let mut plan = inputs.plan();
+        plan.add_pod_failover(&inputs, &self.dead_nodes);
         self.routing.load(&plan).await;
         self.tables.load(&mut plan.rules);
+        if self.dead_nodes.take_new_death() {
+            self.tables.forget_slow_pods();
+        }
 
         self.record_loaded_rules(&plan, proxy);
         self.nodes_to_probe = plan.probed;
     }
 
-    fn record_loaded_rules(&mut self, plan: &RulePlan, proxy: ProxyMode) {
+    fn record_loaded_rules(&mut self, plan: &RulePlan, proxy: ProxySettings) {
         let drains = self.settings.draining != ConnectionDraining::Never;
+        let needs_mark = self.settings.pod_failover && proxy.mode == ProxyMode::Netfilter;
         let obstacles = Obstacles {
             blocked_path: self.status.blocked_paths.first().cloned(),
             other_proxy: plan.other_proxy,
             refused_tables: self.tables.errors(),
-            is_proxy_unsupported: proxy == ProxyMode::Unknown,
+            is_proxy_unsupported: proxy.mode == ProxyMode::Unknown,
             is_conntrack_too_strict: drains && self.tables.is_conntrack_strict(),
             is_blocked_by_firewall: self.tables.is_blocked(),
             vip_with_too_many_nodes: plan.too_many_nodes,
+            lacks_masquerade_bit: needs_mark && proxy.masquerade_mark.is_none(),
         };
         let forwards = drains && !obstacles.prevent_forwarding();
         let missing = if plan.rules.is_empty() { None } else { obstacles.cause_to_report() };
@@ -311,6 +345,9 @@ impl RulesLoop {
         self.status.forwards = if forwards { self.families_with(Feature::Forward, plan) } else { BTreeSet::new() };
         self.status.rejects = self.families_with(Feature::Reject, plan);
         self.status.set_missing(missing);
+
+        let in_effect = plan.avoided.iter().filter(|(family, _)| self.tables.has(**family, Feature::Pods));
+        self.status.set_avoided(in_effect.flat_map(|(_, nodes)| nodes.clone()).collect());
     }
 
     /// Includes a family without vips, so that its first vip changes no report.
@@ -321,10 +358,15 @@ impl RulesLoop {
             .collect()
     }
 
-    fn stop_node_probes(&mut self) {
-        // This closes the sockets.
-        self.lans = Lans::new(self.channels.interfaces.clone());
+    fn stop_unused_probes(&mut self) {
+        if !self.nodes_to_probe.is_empty() {
+            return;
+        }
         self.node_probes = NodeProbes::default();
+        if self.dead_nodes.probe_at().is_none() {
+            // This closes the sockets.
+            self.lans = Lans::new(self.channels.interfaces.clone());
+        }
     }
 
     fn publish_status(&mut self) {
@@ -336,6 +378,12 @@ impl RulesLoop {
         if *self.channels.status.borrow() != self.status {
             self.channels.status.send_replace(self.status.clone());
         }
+    }
+}
+
+fn probe(lans: &mut Lans, interface: &InterfaceName, address: IpAddr, to: MacAddr) {
+    if let Err(error) = lans.resolve(interface, address, to) {
+        debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot probe a node");
     }
 }
 
@@ -359,6 +407,23 @@ impl RulesStatus {
         Some(format!(
             "the kernel rejected its rules ({error}); check the address and the kernel options in docs/connections.md"
         ))
+    }
+
+    /// Logs each change.
+    fn set_avoided(&mut self, nodes: BTreeMap<NodeName, Outage>) {
+        let (before, since) = self.avoided.take().unwrap_or_else(|| (BTreeMap::new(), clock::wall_time()));
+        for node in before.keys().filter(|node| !nodes.contains_key(*node)) {
+            info!({ fields::NODE } = %node, "pod failover has ended for this node; kube-proxy chooses the pods again");
+        }
+        for (node, outage) in nodes.iter().filter(|(node, outage)| before.get(*node) != Some(outage)) {
+            match outage {
+                Outage::Short => warn!({ fields::NODE } = %node, "a node is dead; new connections avoid its pods"),
+                Outage::Long => {
+                    warn!({ fields::NODE } = %node, "a node has been dead for 10 s; ending the connections to its pods");
+                }
+            }
+        }
+        self.avoided = (!nodes.is_empty()).then_some((nodes, since));
     }
 
     /// An unchanged cause keeps its time, and is not logged again.

@@ -46,6 +46,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         boot_delay,
         nftables,
         connection_draining,
+        pod_failover,
         gateway_mark_mask: mark_mask,
         gateway_first_table: first_table,
         gateway_rule_priority: rule_priority,
@@ -76,7 +77,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let seed = seed(&incarnation);
     let bgp = BgpSessions::start(seed, restarted);
     let numbers = RoutingNumbers { mark_mask, first_table, rule_priority };
-    let settings = RuleSettings { is_enabled: nftables, numbers, draining: connection_draining.into() };
+    let settings = RuleSettings { is_enabled: nftables, numbers, draining: connection_draining.into(), pod_failover };
     let rules = NodeRules::start(settings, seed, state.clone(), layer2.interfaces(), &mut tasks)?;
     let speaker_metrics = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
 

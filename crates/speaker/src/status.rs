@@ -10,7 +10,8 @@ use ironlb_k8s::poll::hello_key::NoKey;
 use ironlb_machine::{Report, Staleness};
 use ironlb_model::well_known::condition::READY;
 use ironlb_model::{
-    Carrier, EipName, InterfaceName, LanReport, MacAddr, NodeName, Reason, ReportedConflict, SpeakerReport, WallTime,
+    Carrier, EipName, InterfaceName, LanReport, MacAddr, NodeName, Outage, Reason, ReportedConflict, SpeakerReport,
+    WallTime,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -32,6 +33,8 @@ pub(crate) struct SpeakerFacts {
     /// Set if this speaker never had a key, with the time of its start.
     pub(crate) missing_key: Option<(NoKey, WallTime)>,
     pub(crate) missing_rules: Option<(MissingRules, WallTime)>,
+    /// Set while pod failover avoids the pods of these nodes.
+    pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
     pub(crate) receives_forwarded: bool,
     pub(crate) bgp: BgpFacts,
     pub(crate) incarnation: String,
@@ -68,6 +71,7 @@ impl SpeakerFacts {
             self.missing_rules
                 .as_ref()
                 .map(|(cause, since)| problem(Reason::NftablesRulesMissing, cause.to_string(), since)),
+            self.avoided.as_ref().map(pod_failover),
         ];
         conditions.into_iter().flatten().collect()
     }
@@ -259,13 +263,27 @@ fn missing_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Conditi
 }
 
 fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition {
-    let named: Vec<&str> = nodes.iter().take(3).map(NodeName::as_str).collect();
-    let more = if nodes.len() > named.len() { " and others" } else { "" };
     let message = format!(
-        "hellos from {}{more} were interrupted at least three times in five minutes, so clients may lose packets",
-        named.join(", ")
+        "hellos from {} were interrupted at least three times in five minutes, so clients may lose packets",
+        first_names(nodes.iter())
     );
     problem(Reason::UnstableHellos, message, since)
+}
+
+/// The message does not name the kind of outage, so that its change causes no write on each node.
+fn pod_failover((nodes, since): &(BTreeMap<NodeName, Outage>, WallTime)) -> Condition {
+    let message = format!(
+        "new connections avoid the pods on {}, which this node cannot reach; open connections to these pods end after \
+         10 s",
+        first_names(nodes.keys())
+    );
+    problem(Reason::PodFailoverActive, message, since)
+}
+
+fn first_names<'a>(mut nodes: impl Iterator<Item = &'a NodeName>) -> String {
+    let named: Vec<&str> = nodes.by_ref().take(3).map(NodeName::as_str).collect();
+    let more = if nodes.next().is_some() { " and others" } else { "" };
+    format!("{}{more}", named.join(", "))
 }
 
 fn missing_key((cause, since): &(NoKey, WallTime)) -> Condition {

@@ -122,6 +122,8 @@ pub(crate) async fn run(context: Context) {
             Ok(()) = context.rules.status.changed() => {
                 has_changed = true;
                 this.choose_aggregates();
+                // The conditions of the rules can change without a new decision.
+                this.write();
             }
             kernel = &mut kernel_paths => {
                 this.update_warnings(&kernel);
@@ -340,6 +342,7 @@ impl Worker {
 
         SpeakerFacts {
             missing_rules: rules.missing,
+            avoided: rules.avoided,
             receives_forwarded: rules.is_receiving,
             report: report.clone(),
             kernel_answers: self.kernel_answers.clone(),

@@ -1,8 +1,12 @@
 //! EndpointSlices. Several of them have the endpoints of one Service.
 
+use std::sync::Arc;
+
 use ironlb_api::names::label;
-use ironlb_model::{Endpoint, Endpoints, IpFamily, PodKey, ServiceId};
+use ironlb_model::{Endpoint, Endpoints, IpFamily, PodAddress, PodKey, Port, PortName, ServiceId, SliceTargets};
 use k8s_openapi::api::discovery::v1 as discovery;
+
+use crate::service::{parse_stored, port_of};
 
 /// The endpoints of a Service in one EndpointSlice.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,6 +14,8 @@ pub struct Slice {
     pub service: ServiceId,
     /// Sorted.
     pub endpoints: Vec<Endpoint>,
+    /// `None` if only kube-proxy can choose among these endpoints.
+    pub targets: Option<Arc<SliceTargets>>,
 }
 
 /// Reads one slice. `None` if it belongs to no Service or has host names (`FQDN`). kube-proxy ignores both, too.
@@ -24,8 +30,31 @@ pub fn endpoint_slice(object: &discovery::EndpointSlice) -> Option<Slice> {
 
     let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
     let mut endpoints: Vec<Endpoint> = object.endpoints.iter().map(|given| endpoint(given, family)).collect();
+    let targets = targets(object, &endpoints).map(Arc::new);
     endpoints.sort_unstable();
-    Some(Slice { service: ServiceId::new(namespace, service), endpoints })
+    Some(Slice { service: ServiceId::new(namespace, service), endpoints, targets })
+}
+
+/// `None` with topology hints, with another proxy, or with too many ports. `endpoints` has the order of the object.
+fn targets(object: &discovery::EndpointSlice, endpoints: &[Endpoint]) -> Option<SliceTargets> {
+    let has_hints = object.endpoints.iter().any(|given| given.hints.is_some());
+    let has_other_proxy = object.metadata.labels.as_ref()?.contains_key(label::SERVICE_PROXY_NAME);
+    let ports = object.ports.as_deref().unwrap_or_default();
+    if has_hints || has_other_proxy || ports.len() > SliceTargets::MAX_PORTS {
+        return None;
+    }
+
+    let pods = object.endpoints.iter().zip(endpoints).filter_map(|(given, read)| pod_address(given, read));
+    Some(SliceTargets { ports: ports.iter().filter_map(named_port).collect(), pods: pods.collect() })
+}
+
+fn pod_address(given: &discovery::Endpoint, read: &Endpoint) -> Option<PodAddress> {
+    let address = parse_stored(given.addresses.first()?).filter(|address| IpFamily::of(*address) == read.family)?;
+    Some(PodAddress { address, node: read.node.clone(), ready: read.ready })
+}
+
+fn named_port(given: &discovery::EndpointPort) -> Option<(PortName, Port)> {
+    Some((given.name.as_deref().unwrap_or_default().into(), port_of(given.protocol.as_deref(), given.port?)?))
 }
 
 /// If `ready` is absent, the endpoint is ready. If `serving` is absent, `ready` applies. These are the API's defaults.
@@ -48,8 +77,11 @@ fn endpoint(given: &discovery::Endpoint, family: IpFamily) -> Endpoint {
 
 /// Merges the slices of one Service, in any order. Kubernetes may list an endpoint in two slices for a moment.
 #[must_use]
-pub fn merge<'a>(slices: impl IntoIterator<Item = &'a [Endpoint]>) -> Endpoints {
-    Endpoints::new(slices.into_iter().flatten().cloned().collect())
+pub fn merge<'a>(slices: impl Iterator<Item = &'a Slice> + Clone) -> Endpoints {
+    let endpoints = Endpoints::new(slices.clone().flat_map(|slice| &slice.endpoints).cloned().collect());
+    // The targets of only some slices would give all connections to these pods.
+    let targets: Option<_> = slices.map(|slice| slice.targets.clone()).collect();
+    endpoints.with_targets(targets.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -100,8 +132,8 @@ mod tests {
     fn slices_merge_in_any_order() {
         let a = slice(object("a", json!([{"addresses": ["10.0.0.1"], "nodeName": "n2"}]))).unwrap();
         let b = slice(object("b", json!([{"addresses": ["10.0.0.2"], "nodeName": "n1"}]))).unwrap();
-        let merged = merge([&a.endpoints[..], &b.endpoints[..]]);
-        assert_eq!(merged, merge([&b.endpoints[..], &a.endpoints[..]]));
+        let merged = merge([&a, &b].into_iter());
+        assert_eq!(merged, merge([&b, &a].into_iter()));
         let usable: Vec<&str> = merged.usable_nodes(IpFamily::V4).map(|node| node.as_str()).collect();
         assert_eq!(usable, ["n1", "n2"]);
     }
@@ -114,9 +146,32 @@ mod tests {
         let mut six = object("c", json!([on_n1("2001:db8::1", "one")]));
         six["addressType"] = json!("IPv6");
         let six = slice(six).unwrap();
-        let merged = merge([&four.endpoints[..], &again.endpoints[..], &six.endpoints[..]]);
+        let merged = merge([&four, &again, &six].into_iter());
         assert_eq!([IpFamily::V4, IpFamily::V6].map(|family| merged.usable_pods(&"n1".into(), family).count()), [2, 1]);
         assert_eq!(merged.count_pods(), (2, 2));
+    }
+
+    #[test]
+    fn a_service_has_targets_only_if_kube_proxy_chooses_at_random() {
+        let mut plain = object("a", json!([{"addresses": ["10.0.0.1", "10.0.0.9"], "nodeName": "n1"}]));
+        plain["ports"] = json!([{"name": "dns", "protocol": "UDP", "port": 5353}, {"name": "all"}, {"port": 70000}]);
+        let read = slice(plain.clone()).unwrap();
+        let expected = SliceTargets {
+            ports: [("dns".into(), Port { transport: ironlb_model::Transport::Udp, number: 5353 })].into(),
+            pods: [PodAddress { address: [10, 0, 0, 1].into(), node: Some("n1".into()), ready: true }].into(),
+        };
+        assert_eq!(merge([&read].into_iter()).targets(), [Arc::new(expected)]);
+
+        let changes = [
+            json!({"endpoints": [{"addresses": ["10.0.0.2"], "hints": {"forZones": [{"name": "a"}]}}]}),
+            json!({"metadata": {"labels": {label::SERVICE_NAME: "web", label::SERVICE_PROXY_NAME: "other"}}}),
+            json!({"ports": (1..100).map(|port| json!({"port": port})).collect::<Vec<_>>()}),
+        ];
+        for change in changes {
+            let mut other = plain.clone();
+            other.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+            assert_eq!(merge([&read, &slice(other).unwrap()].into_iter()).targets(), [], "{change}");
+        }
     }
 
     #[test]

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use ironlb_api::names::{annotation, condition, finalizer, label, manager};
 use ironlb_model::well_known::LOAD_BALANCER_CLASS;
 use ironlb_model::{
-    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, IssueReason, ObjectRef, OptIn, Port, Prefix,
-    Service, ServiceId, TrafficPolicy, Transport,
+    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, IssueReason, ObjectRef, OptIn, Port,
+    PortName, Prefix, Service, ServiceId, TrafficPolicy, Transport,
 };
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
@@ -77,6 +77,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
         source_ranges: spec.load_balancer_source_ranges.as_deref().filter(|all| !all.is_empty()).map(source_ranges),
         ports: spec.ports.iter().flatten().filter_map(port).collect(),
+        port_names: spec.ports.iter().flatten().filter_map(named_port).collect(),
         selector: metadata::pairs(spec.selector.as_ref()),
         labels: metadata::labels(meta),
         eip_label: eip_name(meta.labels.as_ref().and_then(|l| l.get(label::EIP)).map(String::as_str)),
@@ -180,13 +181,21 @@ pub(crate) fn family_of(text: &str) -> Option<IpFamily> {
 }
 
 fn port(given: &core::ServicePort) -> Option<Port> {
-    let transport = match given.protocol.as_deref() {
+    port_of(given.protocol.as_deref(), given.port)
+}
+
+fn named_port(given: &core::ServicePort) -> Option<(Port, PortName)> {
+    Some((port(given)?, given.name.as_deref()?.into()))
+}
+
+pub(crate) fn port_of(protocol: Option<&str>, number: i32) -> Option<Port> {
+    let transport = match protocol {
         None | Some("TCP") => Transport::Tcp,
         Some("UDP") => Transport::Udp,
         Some("SCTP") => Transport::Sctp,
         Some(_) => return None,
     };
-    Some(Port { transport, number: u16::try_from(given.port).ok().filter(|number| *number != 0)? })
+    Some(Port { transport, number: u16::try_from(number).ok().filter(|number| *number != 0)? })
 }
 
 fn ingress(given: &core::LoadBalancerIngress) -> IngressAddress {

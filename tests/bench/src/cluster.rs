@@ -229,6 +229,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         health_check_node_port: None,
         is_always_announced: false,
         has_affinity: false,
+        port_names: Box::default(),
         source_ranges: None,
         ports: [80, 443].map(|number| Port { transport: Transport::Tcp, number }).into(),
         selector: [("app", id.name.as_str())].into(),

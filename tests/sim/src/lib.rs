@@ -75,6 +75,7 @@ pub fn service(id: &str) -> Service {
         health_check_node_port: None,
         is_always_announced: false,
         has_affinity: false,
+        port_names: Box::default(),
         source_ranges: None,
         ports: [tcp(80)].into(),
         selector: Labels::default(),

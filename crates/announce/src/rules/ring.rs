@@ -262,6 +262,6 @@ fn ring_address(node: &Node, report: &SpeakerReport, prefixes: &[Prefix], family
     addresses.clone().find(|address| node.addresses.contains(address)).or_else(|| addresses.next())
 }
 
-fn is_on_link(prefixes: &[Prefix], address: IpAddr) -> bool {
+pub(super) fn is_on_link(prefixes: &[Prefix], address: IpAddr) -> bool {
     prefixes.iter().any(|own| is_subnet(own) && own.contains(&address) && own.addr() != address)
 }

@@ -1,3 +1,5 @@
+mod pod_failover;
+
 use std::sync::Arc;
 
 use ironlb_model::{
@@ -78,6 +80,9 @@ impl Node0 {
         RuleInputs {
             snapshot,
             is_current,
+            is_behind: false,
+            lost: const { &BTreeMap::new() },
+            masquerade_mark: Some(0x4000),
             step,
             report: &step.announcements.report,
             heard: const { &BTreeMap::new() },

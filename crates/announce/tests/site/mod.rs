@@ -61,6 +61,7 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
         health_check_node_port: None,
         is_always_announced: false,
         has_affinity: false,
+        port_names: Box::default(),
         source_ranges: None,
         ports: BTreeSet::from([Port { transport: Transport::Tcp, number: 80 }]),
         selector: Labels::default(),

@@ -43,7 +43,7 @@ fn snapshot(manifests: &str) -> Snapshot {
             }
             "EndpointSlice" => {
                 let slice = translate::endpoint_slice(&typed(object)).expect("of a Service");
-                let merged = translate::merge([slice.endpoints.as_slice()]);
+                let merged = translate::merge([&slice].into_iter());
                 snapshot.endpoints.insert(slice.service, Arc::new(merged));
             }
             other => panic!("{other} is not used here"),

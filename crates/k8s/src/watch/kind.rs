@@ -243,7 +243,7 @@ impl EndpointsByService {
 }
 
 fn merge(slices: &Slices) -> Arc<model::Endpoints> {
-    Arc::new(translate::merge(slices.iter().map(|(_, slice)| slice.endpoints.as_slice())))
+    Arc::new(translate::merge(slices.iter().map(|(_, slice)| slice.as_ref())))
 }
 
 impl Kind for EndpointSlices {

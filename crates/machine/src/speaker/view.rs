@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::LocalView;
+use ironlb_announce::{LocalView, LostNodes};
 use ironlb_membership::{Expected, Lan};
 use ironlb_model::{
     Health, InterfaceName, Interfaces, NodeName, Prefix, Snapshot, SpeakerReport, is_same_lan, subnets,
@@ -80,6 +80,16 @@ impl Speaker {
     /// The other nodes whose speakers are ready on a LAN of this node. A node may appear for each LAN.
     pub(super) fn members(&self) -> impl Iterator<Item = (&NodeName, Health)> {
         self.lans.values().flat_map(|lan| lan.members().ready())
+    }
+
+    pub(super) fn lost_nodes(&self) -> LostNodes {
+        let mut lost = LostNodes::new();
+        for (interface, lan) in &self.lans {
+            for (node, hellos) in lan.members().lost() {
+                lost.entry(node.clone()).or_default().insert(interface.clone(), hellos);
+            }
+        }
+        lost
     }
 
     /// The nodes that are alive: by their hellos if they send them on a LAN of this node, or else by Kubernetes. During

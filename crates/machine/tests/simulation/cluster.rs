@@ -418,6 +418,11 @@ impl Cluster {
         self.decisions().map(|(node, decision)| (site::node_name(node), decision.report.members.clone())).collect()
     }
 
+    /// The last decision of the speaker on this node.
+    pub(crate) fn decision(&self, node: u32) -> &Decision {
+        self.decisions().find(|(own, _)| *own == node).unwrap().1
+    }
+
     /// The nodes that report missing hellos.
     pub(crate) fn missing_hellos(&self) -> BTreeSet<u32> {
         self.decisions()

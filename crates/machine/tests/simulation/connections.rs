@@ -7,7 +7,7 @@ use ironlb_model::Announcement;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::random_faults::add_router;
-use crate::site::{edit_eip, site, vip};
+use crate::site::{edit_eip, node_name, site, vip};
 
 const MINUTE: u64 = 60_000;
 
@@ -339,5 +339,48 @@ fn a_subnet_that_is_too_large_for_a_bgp_ring_is_probed_only_for_layer2() {
         cluster.fault(Fault::Cordon(0, true));
         cluster.run(10_000);
         assert_eq!(sent_probes(&cluster), neighbors * 2 * 8);
+    }
+}
+
+/// `Some(true)` if the speaker on node 0 avoids the pods of node 1 without further probes.
+fn is_lost_and_dead(cluster: &Cluster) -> Option<bool> {
+    let lost = cluster.decision(0).lost.get(&node_name(1))?;
+    Some(lost.values().any(|hellos| hellos.is_dead))
+}
+
+#[test]
+fn pod_failover_learns_of_each_loss_and_only_of_a_death_as_a_death() {
+    for (fault, repair, millis, is_dead) in [
+        (Fault::Power(1, false), Fault::Power(1, true), 420, true),
+        (Fault::Kill(1), Fault::Start(1), 3000, false),
+        (Fault::Terminate(1), Fault::Start(1), 8000, false),
+    ] {
+        let mut cluster = crate::started_with(3, 6, 1, Bug::None);
+        cluster.fault(Fault::ControlPlane(false));
+        assert_eq!(is_lost_and_dead(&cluster), None);
+        cluster.fault(fault.clone());
+        cluster.run(millis);
+        assert_eq!(is_lost_and_dead(&cluster), Some(is_dead), "{fault:?}");
+
+        cluster.fault(Fault::Crash(cluster.running(0)[0], 100));
+        cluster.run(8000);
+        assert_eq!(is_lost_and_dead(&cluster), Some(false), "{fault:?}, and a new speaker");
+
+        cluster.fault(Fault::ControlPlane(true));
+        cluster.fault(repair);
+        cluster.run(3000);
+        assert_eq!(is_lost_and_dead(&cluster), None, "{fault:?} has ended");
+    }
+}
+
+#[test]
+fn a_speaker_is_behind_only_if_another_one_has_the_api_server() {
+    for (fault, is_behind) in [(Fault::ApiServer(0, false), true), (Fault::ControlPlane(false), false)] {
+        let mut cluster = crate::started_with(3, 6, 1, Bug::None);
+        cluster.fault(fault);
+        cluster.run(19_000);
+        assert!(!cluster.decision(0).is_behind);
+        cluster.run(2000);
+        assert_eq!(cluster.decision(0).is_behind, is_behind);
     }
 }

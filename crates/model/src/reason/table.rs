@@ -179,10 +179,15 @@ reasons! {
              through the router in its `spec.gateways`.",
             "Correct the gateway or the node as described in the message.",
             "return-path.md#requirements";
-        NftablesRulesMissing: Warning, "The node announces its addresses, but lacks connection draining, SYN retry or \
-             ping.",
+        NftablesRulesMissing: Warning, "The node announces its addresses, but lacks connection draining, pod \
+             failover, SYN retry or ping.",
             "Follow the instructions in the message. This is normal without kube-proxy.",
             "connections.md";
+        PodFailoverActive: Warning, "The node keeps connections away from the pods of a dead node, which kube-proxy \
+             would still choose.",
+            "Check the power and the links of the node in the message. This ends by itself when that node answers, or \
+             when Kubernetes marks it NotReady.",
+            "connections.md#pods-of-a-dead-node";
         MissingHellos: Error, "Hellos (heartbeats) from other speakers are not arriving, so failover is slow.",
             "Allow unicast and broadcast traffic to UDP port 1021 between the nodes.", "high-availability.md";
         SpeakerNotHeard: Warning, "A speaker does not receive hellos from all speakers in its subnet.",

@@ -1,6 +1,7 @@
 //! What a client sees with each table in the kernel, for both families.
 
 mod gateway;
+mod pod_failover;
 mod ruleset;
 mod site;
 
@@ -254,7 +255,7 @@ fn a_routing_loop_to_one_pod_fails_no_connection() {
 fn a_slow_pod_gets_its_connections() {
     for site in sites() {
         drop(site.open());
-        let _table = site.load(1, "t", Feature::Retry, &site.rules(1));
+        let table = site.load(1, "t", Feature::Retry, &site.rules(1));
         // Each SYN gets another address of the pod.
         let pods: Vec<String> = (0..99).map(|n| format!("{n}: {}", site.address(1, 10 + n))).collect();
         site.proxy(1, &format!("dnat to numgen inc mod 99 map {{ {} }}", pods.join(", ")));
@@ -267,6 +268,12 @@ fn a_slow_pod_gets_its_connections() {
             chain out { type filter hook output priority 0; tcp flags syn tcp dport != @seen add @seen { tcp dport } drop; }
         }'");
         site.connect(site.vip(), 8080, PATIENCE).unwrap();
+
+        let has_slow_pod =
+            || site.node(1).sh(&format!("nft list set {} t-retry slow", site.pick("ip", "ip6"))).contains("expires");
+        assert!(has_slow_pod());
+        // The pod may still repeat a SYN-ACK of an earlier attempt.
+        wait_until("the exceptions are gone", || table.forget_slow_pods().is_ok() && !has_slow_pod());
     }
 }
 

@@ -9,7 +9,10 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use ironlb_model::{Hop, IpFamily, Port, Rejected, Replies, ReturnPath, RoutingNumbers, Rules, Transport};
+use ironlb_model::{
+    FailoverPort, Hop, IpFamily, Outage, PodFailover, Port, Rejected, Replies, ReturnPath, RoutingNumbers, Rules,
+    Transport,
+};
 use ironlb_nftables::{Feature, LoadedTable};
 use nix::sched::{CloneFlags, setns, unshare};
 
@@ -149,7 +152,20 @@ impl Site {
             echo_address: Some(self.address(0, n)),
             rejected: Some(Rejected { open_ports, ..Rejected::default() }),
             replies: Some(Replies { paths: vec![path], nodes: [next].into(), numbers: RoutingNumbers::DEFAULT }),
+            pod_failover: Some(PodFailover { masquerade_mark: 0x4000, ports: vec![self.failover_port(n)] }),
             ..Rules::default()
+        }
+    }
+
+    /// Port 80 of the vip, with the pod of node `n`, one more, and one that is dead.
+    pub(crate) fn failover_port(&self, n: u8) -> FailoverPort {
+        let pod = |host| SocketAddr::new(self.address(n, host), 80);
+        FailoverPort {
+            vip: self.vip(),
+            port: Port { transport: Transport::Tcp, number: 80 },
+            has_moved: false,
+            living: vec![pod(2), pod(4)],
+            dead: vec![(pod(3), Outage::Long)],
         }
     }
 

@@ -13,11 +13,16 @@ pub(crate) enum MissingRules {
     )]
     KernelRefused(String),
     #[error(
-        "kube-proxy does not report iptables, nftables or ipvs mode on 127.0.0.1:10249, so connection draining and SYN \
-         retry are unavailable on this node; if the node runs kube-proxy, make sure that its metricsBindAddress \
-         includes 127.0.0.1:10249"
+        "kube-proxy does not report iptables, nftables or ipvs mode on 127.0.0.1:10249, so connection draining, pod \
+         failover and SYN retry are unavailable on this node; if the node runs kube-proxy, make sure that its \
+         metricsBindAddress includes 127.0.0.1:10249"
     )]
     UnsupportedProxy,
+    #[error(
+        "pod failover is unavailable on this node because kube-proxy does not report its masqueradeBit on \
+         127.0.0.1:10249/configz; if it cannot, set the chart value speaker.podFailover to false"
+    )]
+    UnknownMasqueradeBit,
     #[error(
         "connection draining is unavailable on this node because net.netfilter.nf_conntrack_tcp_loose is 0; set it to 1"
     )]
@@ -59,6 +64,8 @@ pub(super) struct Obstacles {
     pub(super) is_conntrack_too_strict: bool,
     pub(super) is_blocked_by_firewall: bool,
     pub(super) vip_with_too_many_nodes: Option<IpAddr>,
+    /// False without pod failover, because no other feature needs the bit.
+    pub(super) lacks_masquerade_bit: bool,
 }
 
 impl Obstacles {
@@ -89,7 +96,10 @@ impl Obstacles {
         if self.is_blocked_by_firewall {
             return Some(MissingRules::BlockedByFirewall);
         }
-        self.vip_with_too_many_nodes.map(MissingRules::TooManyNodes)
+        if let Some(vip) = self.vip_with_too_many_nodes {
+            return Some(MissingRules::TooManyNodes(vip));
+        }
+        self.lacks_masquerade_bit.then_some(MissingRules::UnknownMasqueradeBit)
     }
 }
 
@@ -104,6 +114,7 @@ mod tests {
             MissingRules::OtherProxy(proxy) => obstacles.other_proxy = Some(proxy),
             MissingRules::KernelRefused(tables) => obstacles.refused_tables = Some(tables),
             MissingRules::UnsupportedProxy => obstacles.is_proxy_unsupported = true,
+            MissingRules::UnknownMasqueradeBit => obstacles.lacks_masquerade_bit = true,
             MissingRules::StrictConntrack => obstacles.is_conntrack_too_strict = true,
             MissingRules::BlockedByFirewall => obstacles.is_blocked_by_firewall = true,
             MissingRules::TooManyNodes(vip) => obstacles.vip_with_too_many_nodes = Some(vip),
@@ -111,9 +122,10 @@ mod tests {
     }
 
     /// A name, the cause, and whether it prevents forwarding. The lowest precedence comes first.
-    fn causes() -> [(&'static str, MissingRules, bool); 7] {
+    fn causes() -> [(&'static str, MissingRules, bool); 8] {
         let path = BlockedPath { eip: "pool".into(), node: "b".into(), address: ip("192.0.2.2") };
         [
+            ("kube-proxy reports no bit", MissingRules::UnknownMasqueradeBit, false),
             ("a ring is too large", MissingRules::TooManyNodes(ip("192.0.2.100")), false),
             ("the firewall drops packets", MissingRules::BlockedByFirewall, true),
             ("conntrack is strict", MissingRules::StrictConntrack, true),

@@ -8,7 +8,9 @@ use std::{fs, io};
 use ironlb_host::backoff::Backoff;
 use ironlb_host::clock;
 use ironlb_model::{IpFamily, Rules, Timestamp};
-use ironlb_nftables::{Feature, LoadedTable, RECEIVED, SENT};
+use ironlb_nftables::{DeadFlows, Feature, LoadedTable, RECEIVED, SENT};
+use ironlb_telemetry::fields;
+use tracing::{info, warn};
 
 /// The first and the longest wait before a refused table is tried again. Chosen: each attempt can make the kernel run
 /// `modprobe`.
@@ -17,6 +19,10 @@ const RETRIES: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(1)];
 /// Forwarding ends after this many checks in a row with a dropped probe. Chosen: the reload of a firewall resets no
 /// connection.
 const DROPPED_PROBES: u8 = 3;
+
+/// The most deletions of conntrack entries between two checks. Each reads all UDP entries, and a tenant can cause one by
+/// changing its endpoints. Chosen: the nodes of one hypervisor die within a second.
+const DELETIONS: u8 = 3;
 
 /// Forwarded packets, in both families.
 #[derive(Debug, Clone, Copy, Default)]
@@ -28,6 +34,11 @@ pub(crate) struct Packets {
 pub(super) struct Tables {
     id: u64,
     all: BTreeMap<(Feature, IpFamily), io::Result<LoadedTable>>,
+    /// The UDP flows of the loaded pod failover, if their conntrack entries are deleted.
+    deleted: BTreeMap<IpFamily, DeadFlows>,
+    /// Until the next check.
+    deletions_left: u8,
+    is_deletion_pending: bool,
     sysctls: BTreeMap<String, String>,
     /// A vip of each family.
     probed: Vec<IpAddr>,
@@ -41,6 +52,9 @@ impl Tables {
         Self {
             id,
             all: BTreeMap::new(),
+            deleted: BTreeMap::new(),
+            deletions_left: DELETIONS,
+            is_deletion_pending: false,
             sysctls: sysctls(),
             probed: Vec::new(),
             dropped_probes: 0,
@@ -59,7 +73,48 @@ impl Tables {
         }
 
         self.replace_tables(rules);
+        self.delete_dead_flows(rules);
         self.schedule_retry();
+    }
+
+    /// While the table is loaded, no new flow gets a dead pod. So the flows to each pod need no repeated deletion.
+    fn delete_dead_flows(&mut self, rules: &BTreeMap<IpFamily, Rules>) {
+        let mut before = std::mem::take(&mut self.deleted);
+        let may_delete = self.deletions_left > 0;
+        let mut has_tried = false;
+        for (family, rules) in rules {
+            let Some(failover) = &rules.pod_failover else { continue };
+            if !self.has(*family, Feature::Pods) {
+                continue;
+            }
+
+            let flows = DeadFlows::new(*family, failover);
+            let is_done = before.remove(family).is_some_and(|deleted| deleted.includes(&flows));
+            has_tried |= !is_done && may_delete;
+            if is_done || (may_delete && delete(&flows)) {
+                self.deleted.insert(*family, flows);
+            } else {
+                self.is_deletion_pending = true;
+            }
+        }
+        self.deletions_left -= u8::from(has_tried);
+    }
+
+    /// Only the running speaker can know that a node has returned, so these rules must not outlast a hand-over.
+    pub(super) fn end_pod_failover(&mut self) {
+        self.all.retain(|(feature, _), _| *feature != Feature::Pods);
+        self.deleted.clear();
+    }
+
+    /// Ends the exceptions from SYN retry.
+    pub(super) fn forget_slow_pods(&self) {
+        for family in IpFamily::ALL {
+            if let Some(Ok(table)) = self.all.get(&(Feature::Retry, family))
+                && let Err(error) = table.forget_slow_pods()
+            {
+                warn!({ fields::ERROR } = %error, "cannot end the exceptions from SYN retry; they expire within a minute");
+            }
+        }
     }
 
     /// Creates or updates the tables that these rules need, and drops the others. A refused table keeps its error.
@@ -108,7 +163,10 @@ impl Tables {
         let is_dropped = self.probed.iter().any(|vip| self.probe_firewall(*vip));
         self.dropped_probes = if is_dropped { self.dropped_probes.saturating_add(1) } else { 0 };
 
-        is_retry_due || have_sysctls_changed || was_blocked != self.is_blocked()
+        self.deletions_left = DELETIONS;
+        let is_deletion_due = std::mem::take(&mut self.is_deletion_pending);
+
+        is_retry_due || is_deletion_due || have_sysctls_changed || was_blocked != self.is_blocked()
     }
 
     /// True if the probe for this vip is dropped.
@@ -152,6 +210,19 @@ impl Tables {
         let sum = |counter| self.all.values().flatten().filter_map(|table| table.packets(counter)).sum();
         Packets { sent: sum(SENT), received: sum(RECEIVED) }
     }
+}
+
+/// Returns true on success.
+fn delete(flows: &DeadFlows) -> bool {
+    let result = flows.delete();
+    match &result {
+        Ok(0) => {}
+        Ok(count) => info!(count, "deleted the conntrack entries of UDP flows to the pods of a dead node"),
+        Err(error) => {
+            warn!({ fields::ERROR } = %error, "cannot delete the conntrack entries of UDP flows; trying again")
+        }
+    }
+    result.is_ok()
 }
 
 /// The settings of conntrack for TCP, by the end of their names. Empty before the kernel has loaded conntrack.

@@ -69,6 +69,7 @@ fn the_service_of_the_quick_start_is_read() {
             source_ranges: None,
             ports: [Port { transport: Transport::Tcp, number: 80 }, Port { transport: Transport::Udp, number: 53 }]
                 .into(),
+            port_names: Box::default(),
             selector: [("app", "web")].into(),
             labels: [("app", "web"), ("eip.openelb.kubesphere.io/v1alpha2", "pool")].into(),
             eip_label: Some("pool".into()),

@@ -89,6 +89,9 @@ impl Cluster {
         Some(work(
             &RuleInputs {
                 heard,
+                lost: &decision.lost,
+                is_behind: decision.is_behind,
+                masquerade_mark: None,
                 snapshot,
                 is_current,
                 step,

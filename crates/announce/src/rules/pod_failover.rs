@@ -1,0 +1,181 @@
+//! For which ports this node chooses the pod instead of kube-proxy, and among which pods
+//! (`docs/design/pod-failover.md`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+
+use ironlb_model::{
+    Endpoints, FailoverPort, IpFamily, NamespaceName, NodeName, Outage, PodFailover, Port, Service, ServiceId,
+    Snapshot, TrafficPolicy, Transport,
+};
+
+use super::{DeadNodes, MAX_ELEMENTS, RuleInputs, RulePlan};
+use crate::vips::Vip;
+
+/// A Service with more endpoints in one family is left to kube-proxy, because each adds a rule. A subset of its pods
+/// could be overloaded. Chosen: with so many pods, one node seldom has a large share.
+const MAX_PODS: usize = 256;
+
+/// A Service on one vip for which kube-proxy chooses at random among all ready pods.
+#[derive(Debug, Clone, Copy)]
+struct Candidate<'a> {
+    vip: IpAddr,
+    service: &'a Service,
+    endpoints: &'a Endpoints,
+    /// The most elements that its ports can need.
+    size: usize,
+}
+
+impl RuleInputs<'_> {
+    /// The vips for which this node gets new connections, or may have open ones.
+    pub(super) fn vips_with_traffic(&self) -> Vec<Vip<'_>> {
+        let decided = &self.step.announcements;
+        let own = self.step.owners.all().filter(|(_, node)| **node == self.report.node).map(|(vip, _)| vip);
+        // A vip that this decision takes has no owner yet.
+        let own: BTreeSet<IpAddr> = own.chain(decided.layer2.keys().copied()).collect();
+
+        let mut vips = self.vips_with_rules();
+        vips.retain(|vip| own.contains(&vip.address) || (vip.in_bgp() && !decided.bgp.sessions.is_empty()));
+        vips
+    }
+}
+
+/// The Services for which kube-proxy can choose a pod on this node, and ironlb could choose another one.
+pub(super) fn services_with_pods_on<'a>(node: &NodeName, vips: &[Vip<'a>]) -> BTreeSet<&'a ServiceId> {
+    let on_node = candidates(vips).filter(|one| one.endpoints.usable_on(node, IpFamily::of(one.vip)));
+    on_node.map(|one| &one.service.id).collect()
+}
+
+fn candidates<'a>(vips: &[Vip<'a>]) -> impl Iterator<Item = Candidate<'a>> {
+    vips.iter().flat_map(|vip| {
+        vip.served.iter().filter_map(|&(service, endpoints)| Candidate::new(vip.address, service, endpoints?))
+    })
+}
+
+impl RulePlan {
+    /// Adds the rules that avoid the pods of these nodes.
+    pub fn add_pod_failover(&mut self, inputs: &RuleInputs<'_>, dead: &DeadNodes) {
+        let outages = dead.outages();
+        let Some(masquerade_mark) = inputs.masquerade_mark else { return };
+        if outages.is_empty() {
+            return;
+        }
+
+        let vips = inputs.vips_with_traffic();
+        let contested = contested_ports(inputs.snapshot);
+        let of_dead_owners = inputs.step.owners.all().filter(|(_, owner)| outages.contains_key(*owner));
+        let moved: BTreeSet<IpAddr> = of_dead_owners.map(|(vip, _)| vip).collect();
+        for (family, rules) in &mut self.rules {
+            let of_family = candidates(&vips).filter(|one| IpFamily::of(one.vip) == *family);
+            let affected = of_family.filter(|one| outages.keys().any(|node| one.is_affected_by(node, dead)));
+
+            let mut ports = Vec::new();
+            for one in within_limit(affected.collect()) {
+                let mut of_service = one.ports(&outages, dead, moved.contains(&one.vip));
+                of_service.retain(|port| !contested.contains(&(port.vip, port.port)));
+                if !of_service.is_empty() {
+                    let avoided = outages.iter().filter(|(node, _)| one.is_affected_by(node, dead));
+                    let of_family = self.avoided.entry(*family).or_default();
+                    of_family.extend(avoided.map(|(node, outage)| (node.clone(), *outage)));
+                }
+                ports.append(&mut of_service);
+            }
+            rules.pod_failover = (!ports.is_empty()).then_some(PodFailover { masquerade_mark, ports });
+        }
+    }
+}
+
+impl<'a> Candidate<'a> {
+    /// `None` if a rule of ironlb would skip a step of kube-proxy, or if the Service is too large.
+    fn new(vip: IpAddr, service: &'a Service, endpoints: &'a Endpoints) -> Option<Self> {
+        let is_plain = service.traffic_policy == TrafficPolicy::Cluster
+            && !service.has_affinity
+            && service.source_ranges.is_none();
+        if !is_plain || service.may_have_unread_ports() {
+            return None;
+        }
+
+        let pods = endpoints.targets().iter().flat_map(|slice| &slice.pods);
+        let pods = pods.filter(|pod| pod.address.is_ipv4() == vip.is_ipv4()).take(MAX_PODS + 1).count();
+        (1..=MAX_PODS).contains(&pods).then(|| Self { vip, service, endpoints, size: pods * service.ports.len() })
+    }
+
+    fn is_affected_by(&self, node: &NodeName, dead: &DeadNodes) -> bool {
+        dead.has_pods_on(node, &self.service.id) || dead.had_pods_on(node, &self.service.id)
+    }
+
+    /// The ports for which kube-proxy may choose a dead pod, and a living one is left.
+    fn ports(&self, outages: &BTreeMap<NodeName, Outage>, dead: &DeadNodes, has_moved: bool) -> Vec<FailoverPort> {
+        // The slices may no longer show which ports these pods had.
+        let has_just_lost_pods = outages.keys().any(|node| dead.had_pods_on(node, &self.service.id));
+        let ports = self.service.ports.iter().filter(|port| port.transport != Transport::Sctp);
+        let ports = ports.map(|port| self.pods_of(*port, outages, has_moved));
+        ports.filter(|port| !port.living.is_empty() && (has_just_lost_pods || !port.dead.is_empty())).collect()
+    }
+
+    fn pods_of(&self, port: Port, outages: &BTreeMap<NodeName, Outage>, has_moved: bool) -> FailoverPort {
+        let mut living = BTreeSet::new();
+        let mut dead = BTreeMap::new();
+        for slice in self.endpoints.targets() {
+            let Some(number) = slice.target_port(self.service.port_name(port), port.transport) else { continue };
+            for pod in slice.pods.iter().filter(|pod| pod.address.is_ipv4() == self.vip.is_ipv4()) {
+                let target = SocketAddr::new(pod.address, number);
+                if let Some(outage) = pod.node.as_ref().and_then(|node| outages.get(node)) {
+                    // A pod that is not ready can still have open connections.
+                    dead.insert(target, *outage);
+                } else if pod.ready {
+                    living.insert(target);
+                }
+            }
+        }
+
+        // A new pod can have the address of a dead one.
+        dead.retain(|target, _| !living.contains(target));
+        FailoverPort {
+            vip: self.vip,
+            port,
+            has_moved,
+            living: living.into_iter().collect(),
+            dead: dead.into_iter().collect(),
+        }
+    }
+}
+
+/// The Services that fit into [`MAX_ELEMENTS`]. The namespaces that need the least come first, so that a tenant with
+/// many large Services displaces only its own.
+fn within_limit(mut services: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
+    let mut sizes: BTreeMap<&NamespaceName, usize> = BTreeMap::new();
+    for one in &services {
+        *sizes.entry(&one.service.id.namespace).or_default() += one.size;
+    }
+    services.sort_by_key(|one| (sizes.get(&one.service.id.namespace).copied(), one.size));
+
+    let mut total = 0;
+    services.retain(|one| {
+        total += one.size;
+        total <= MAX_ELEMENTS
+    });
+    services
+}
+
+/// The ports that several Services have on one address. Their packets and conntrack entries may belong to any of them.
+fn contested_ports(snapshot: &Snapshot) -> BTreeSet<(IpAddr, Port)> {
+    let mut users: BTreeMap<IpAddr, Vec<&Service>> = BTreeMap::new();
+    for service in snapshot.services.values() {
+        let addresses: BTreeSet<IpAddr> = service.addresses().chain(service.external_ips.iter().copied()).collect();
+        for address in addresses {
+            users.entry(address).or_default().push(service);
+        }
+    }
+
+    let mut contested = BTreeSet::new();
+    for (address, services) in users.into_iter().filter(|(_, services)| services.len() > 1) {
+        let mut used = BTreeSet::new();
+        for port in services.iter().flat_map(|service| &service.ports) {
+            if !used.insert(port) {
+                contested.insert((address, *port));
+            }
+        }
+    }
+    contested
+}

@@ -1,0 +1,274 @@
+//! Node 0 owns the vip, and node 2 loses its hellos.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use ironlb_model::Outage::{Long, Short};
+use ironlb_model::{Endpoint, Endpoints, FailoverPort, LostHellos, MacAddr, Outage, PodAddress, SliceTargets};
+
+use super::*;
+use crate::site::endpoint;
+
+const HTTP: Port = Port { transport: Transport::Tcp, number: 80 };
+
+fn pod(node: u32, port: u16) -> SocketAddr {
+    (std::net::Ipv4Addr::from(0xac14_0002 + (node << 8)), port).into()
+}
+
+/// A slice with one ready pod on each of these nodes.
+fn slice(nodes: impl IntoIterator<Item = u32>, ports: &[(&str, Transport, u16)]) -> SliceTargets {
+    let ports = ports.iter().map(|&(name, transport, number)| (name.into(), Port { transport, number }));
+    let pods = nodes.into_iter().map(|n| PodAddress { address: pod(n, 0).ip(), node: Some(node_name(n)), ready: true });
+    SliceTargets { ports: ports.collect(), pods: pods.collect() }
+}
+
+fn web(nodes: impl IntoIterator<Item = u32>) -> SliceTargets {
+    slice(nodes, &[("", Transport::Tcp, 8080)])
+}
+
+struct Failure {
+    node: Node0,
+    heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
+    lost: LostNodes,
+    is_behind: bool,
+    masquerade_mark: Option<u32>,
+    dead: DeadNodes,
+    now: Timestamp,
+    /// The hosts that answer probes.
+    answering: BTreeSet<IpAddr>,
+    hellos_arrive: bool,
+    probes: Vec<(Timestamp, IpAddr)>,
+}
+
+impl Failure {
+    fn new(nodes: u32) -> Self {
+        let mut this = Self {
+            node: Node0::layer2(nodes),
+            heard: [("eth0".into(), (1..nodes).map(node_name).collect())].into(),
+            lost: LostNodes::new(),
+            is_behind: false,
+            masquerade_mark: Some(0x4000),
+            dead: DeadNodes::default(),
+            now: Timestamp::ZERO,
+            answering: BTreeSet::new(),
+            hellos_arrive: true,
+            probes: Vec::new(),
+        };
+        this.put_slices("default", "s0", vec![web(0..3)]);
+        this.lose(2, "eth0", 1, true);
+        this
+    }
+
+    fn lose(&mut self, node: u32, interface: &str, last_hello: u64, is_dead: bool) {
+        self.heard.entry(interface.into()).or_default().remove(&node_name(node));
+        self.lost.insert(node_name(node), [(interface.into(), LostHellos { last_hello, is_dead })].into());
+    }
+
+    fn put_slices(&mut self, namespace: &str, name: &str, slices: Vec<SliceTargets>) {
+        let pods = slices.iter().flat_map(|slice| &slice.pods).enumerate();
+        let endpoints = pods.map(|(n, pod)| Endpoint { node: pod.node.clone(), ready: pod.ready, ..endpoint(n, 0) });
+        let endpoints = Endpoints::new(endpoints.collect()).with_targets(slices.into_iter().map(Arc::new).collect());
+        self.node.site.endpoints.insert(ServiceId::new(namespace, name), Arc::new(endpoints));
+    }
+
+    fn edit(&mut self, change: impl FnOnce(&mut Service)) {
+        edit_service(&mut self.node.site, "s0", change);
+    }
+
+    /// Decides, and returns the ports of the rules.
+    fn ports(&mut self) -> Vec<FailoverPort> {
+        let step = self.node.step();
+        let Self { ref heard, ref lost, is_behind, masquerade_mark, .. } = *self;
+        let inputs = RuleInputs { heard, lost, is_behind, masquerade_mark, ..self.node.inputs(&step) };
+        self.dead.update(&inputs, self.now);
+        let mut plan = inputs.plan();
+        plan.add_pod_failover(&inputs, &self.dead);
+        plan.rules.remove(&IpFamily::V4).and_then(|rules| rules.pod_failover).map(|all| all.ports).unwrap_or_default()
+    }
+
+    /// Lets time pass, and returns the outage of node 2 in the rules.
+    fn after(&mut self, millis: u64) -> Option<Outage> {
+        self.ports();
+        for _ in 0..millis / 50 {
+            if self.dead.probe_at().is_some_and(|at| at <= self.now) {
+                for (interface, address, _) in self.dead.next_probes(self.now) {
+                    self.probes.push((self.now, address));
+                    if self.answering.contains(&address) {
+                        self.dead.hear(&interface, Some((address, MacAddr([2; 6]))), self.now);
+                    }
+                }
+            }
+            if self.hellos_arrive {
+                self.dead.hear(&"eth0".into(), None, self.now);
+            }
+            self.now = self.now + Duration::from_millis(50);
+        }
+        let dead = self.ports().into_iter().flat_map(|port| port.dead);
+        dead.filter(|(target, _)| *target == pod(2, 8080)).map(|(_, outage)| outage).next()
+    }
+}
+
+#[test]
+fn a_dead_node_is_avoided_at_once_and_its_connections_end_after_ten_seconds() {
+    let mut failure = Failure::new(3);
+    let (living, dead) = (vec![pod(0, 8080), pod(1, 8080)], vec![(pod(2, 8080), Short)]);
+    assert_eq!(failure.ports(), [FailoverPort { vip: vip(0), port: HTTP, has_moved: false, living, dead }]);
+    assert_eq!([failure.dead.take_new_death(), failure.dead.take_new_death()], [true, false]);
+    assert_eq!(
+        [failure.after(10_900), failure.after(200), failure.after(600_000)],
+        [Some(Short), Some(Long), Some(Long)]
+    );
+
+    failure.answering.insert(node_address(2));
+    assert_eq!(failure.after(1100), None);
+}
+
+#[test]
+fn only_unbroken_silence_counts() {
+    let mut failure = Failure::new(3);
+    assert_eq!(failure.after(8000), Some(Short));
+    failure.lose(2, "eth0", 2, true);
+    assert_eq!(failure.after(8000), Some(Short), "one hello has arrived");
+
+    failure.now = failure.now + Duration::from_mins(1);
+    assert_eq!(failure.after(500), Some(Short), "this speaker was stalled");
+
+    failure.lost.clear();
+    assert_eq!((failure.after(0), failure.dead.probe_at()), (None, None), "the hellos are back");
+}
+
+#[test]
+fn a_node_whose_kernel_answers_keeps_its_connections_until_it_stops() {
+    for (name, interface) in [("its speaker has exited", "eth0"), ("a second link is lost", "eth1")] {
+        let mut failure = Failure::new(3);
+        failure.lose(2, interface, 1, interface == "eth1");
+        failure.answering.insert(node_address(2));
+        assert_eq!([failure.after(0), failure.after(60_000)], [None; 2], "{name}");
+        failure.answering.clear();
+        assert_eq!([failure.after(2000), failure.after(2100), failure.after(9000)], [None, Some(Short), Some(Long)]);
+    }
+
+    let mut failure = Failure::new(3);
+    failure.answering.insert(node_address(2));
+    assert_eq!((failure.after(302_000), failure.dead.probe_at()), (None, None), "the probes end");
+}
+
+#[test]
+fn a_node_that_hears_no_other_host_does_nothing() {
+    let gateway = ip("10.255.255.254");
+    let mut failure = Failure::new(3);
+    failure.node.view.gateways.insert(gateway);
+    failure.hellos_arrive = false;
+    assert_eq!([failure.after(3100), failure.after(60_000)], [None; 2]);
+
+    for witness in [gateway, node_address(1)] {
+        failure.answering = [witness].into();
+        assert_eq!([failure.after(6000), failure.after(9000)], [Some(Short), Some(Long)], "{witness}");
+        failure.answering.clear();
+        assert_eq!(failure.after(4100), None, "{witness}");
+    }
+}
+
+#[test]
+fn the_choice_outlasts_the_endpoints_by_two_seconds() {
+    let mut failure = Failure::new(3);
+    failure.after(20_000);
+    failure.put_slices("default", "s0", vec![web([0, 1])]);
+    assert_eq!(failure.after(1950), None);
+    assert_eq!((failure.ports().len(), failure.dead.update_at()), (1, Some(Timestamp::from_millis(22_000))));
+    failure.after(50);
+    assert_eq!((failure.ports(), failure.dead.probe_at(), failure.dead.update_at()), (Vec::new(), None, None));
+}
+
+#[test]
+fn all_else_is_left_to_kube_proxy() {
+    fn use_port_twice(failure: &mut Failure) {
+        put_service(&mut failure.node.site, Service { external_ips: vec![vip(0)], ..service("other", &[]) });
+    }
+    fn use_sctp(failure: &mut Failure) {
+        failure.edit(|service| service.ports = [Port { transport: Transport::Sctp, number: 80 }].into());
+        failure.put_slices("default", "s0", vec![slice(0..3, &[("", Transport::Sctp, 80)])]);
+    }
+    fn lose_second_link(failure: &mut Failure) {
+        failure.lose(2, "eth1", 1, true);
+        failure.heard.insert("eth0".into(), [1, 2].map(node_name).into());
+    }
+    type Row = (&'static str, fn(&mut Failure));
+    let rows: [Row; 16] = [
+        ("no node is lost", |failure| failure.lost.clear()),
+        ("hellos arrive at the InternalIP", lose_second_link),
+        ("InternalIP on another subnet", |failure| {
+            edit_node(&mut failure.node.site, 2, |node| node.addresses = vec![ip("192.0.2.1")]);
+        }),
+        ("another node has the vip", |failure| _ = failure.node.view.owners.insert(vip(0), node_name(1))),
+        ("snapshot is behind", |failure| failure.is_behind = true),
+        ("no mark", |failure| failure.masquerade_mark = None),
+        ("IPVS", |failure| failure.node.proxy = ProxyMode::Ipvs),
+        ("policy Local", |failure| failure.edit(|service| service.traffic_policy = TrafficPolicy::Local)),
+        ("session affinity", |failure| failure.edit(|service| service.has_affinity = true)),
+        ("source ranges", |failure| failure.edit(|service| service.source_ranges = Some([].into()))),
+        ("topology hints", |failure| put_endpoints(&mut failure.node.site, "s0", &[0, 1, 2])),
+        ("SCTP", use_sctp),
+        ("two Services have the port", use_port_twice),
+        ("no pod on the dead node", |failure| failure.put_slices("default", "s0", vec![web([0, 1])])),
+        ("no other pod", |failure| failure.put_slices("default", "s0", vec![web([2])])),
+        ("too many pods", |failure| failure.put_slices("default", "s0", vec![web(0..257)])),
+    ];
+    for (name, change) in rows {
+        let mut failure = Failure::new(3);
+        change(&mut failure);
+        failure.after(20_000);
+        assert_eq!(failure.ports(), [], "{name}");
+    }
+}
+
+#[test]
+fn each_ready_pod_has_the_port_of_its_own_slice() {
+    let dns = Port { transport: Transport::Udp, number: 53 };
+    let mut failure = Failure::new(6);
+    failure.edit(|service| {
+        service.ports.insert(dns);
+        service.port_names = [(HTTP, "http".into()), (dns, "dns".into())].into();
+    });
+    let mut old = slice([0, 2, 3], &[("http", Transport::Tcp, 8080), ("dns", Transport::Udp, 5353)]);
+    old.pods[2].ready = false;
+    let new = slice([1], &[("http", Transport::Tcp, 9090), ("dns", Transport::Tcp, 53)]);
+    let mut forged = slice([0], &[("http", Transport::Tcp, 8080)]);
+    forged.pods[0].node = Some(node_name(2));
+    failure.put_slices("default", "s0", vec![old, new, forged]);
+
+    let ports: Vec<_> = failure.ports().into_iter().map(|one| (one.port, one.living, one.dead)).collect();
+    let http = (HTTP, vec![pod(0, 8080), pod(1, 9090)], vec![(pod(2, 8080), Short)]);
+    assert_eq!(ports, [http, (dns, vec![pod(0, 5353)], vec![(pod(2, 5353), Short)])]);
+}
+
+#[test]
+fn a_tenant_with_many_pods_displaces_only_its_own_services() {
+    let mut failure = Failure::new(3);
+    for n in 1..300 {
+        let id = ServiceId::new("a-tenant", &format!("s{n}"));
+        failure.put_slices("a-tenant", &id.name, vec![web(0..200)]);
+        put_service(&mut failure.node.site, Service { id, ..service("", &[vip(n)]) });
+        failure.node.view.owners.insert(vip(n), node_name(0));
+    }
+    failure.put_slices("default", "s0", vec![web(0..256)]);
+
+    let ports = failure.ports();
+    let elements: usize = ports.iter().map(|port| port.living.len() + port.dead.len()).sum();
+    assert!((49_000..=MAX_ELEMENTS).contains(&elements), "{elements}");
+    assert!(ports.iter().any(|port| port.vip == vip(0)));
+}
+
+#[test]
+fn the_probes_stay_below_the_limit_of_arp_inspection() {
+    let mut failure = Failure::new(100);
+    failure.put_slices("default", "s0", vec![web(0..100)]);
+    (2..22).for_each(|node| failure.lose(node, "eth0", 1, true));
+    assert_eq!(failure.after(20_000), Some(Long), "a rack is dead");
+    assert!(failure.probes.len() <= 20 * 4, "{} probes", failure.probes.len());
+
+    let mut failure = Failure::new(100);
+    failure.answering.insert(node_address(2));
+    failure.after(60_000);
+    assert!(failure.probes.len() * 99 <= 60 * 9, "each of 99 speakers sends {} probes", failure.probes.len());
+}
