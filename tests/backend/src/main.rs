@@ -10,7 +10,7 @@ use clap::Parser;
 
 #[derive(Debug, Parser)]
 enum Command {
-    /// Answer HTTP on every address. POD_NAME (or HOSTNAME) and NODE_NAME give the names.
+    /// Answer HTTP, and UDP on the same port, on every address. POD_NAME (or HOSTNAME) and NODE_NAME give the names.
     Serve {
         /// 0 means any free port.
         #[arg(long, default_value_t = 8080)]

@@ -1,4 +1,4 @@
-//! The HTTP server. After SIGTERM it serves for the grace time, until no node sends new connections. Then it ends its
+//! The HTTP and UDP server. After SIGTERM it serves for the grace time, until no node sends new connections. Then it ends its
 //! streams.
 
 use std::io;
@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use futures::stream;
 use serde_json::json;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, UdpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -60,6 +60,7 @@ pub(crate) async fn run(port: u16, grace: Duration) -> io::Result<()> {
         node: name("NODE_NAME").unwrap_or_default(),
         phase: phase.clone(),
     };
+    tokio::spawn(answer_datagrams(UdpSocket::bind(listener.local_addr()?).await?, server.clone()));
     let app = Router::new().route("/", get(answer)).route("/healthz", get(health)).route("/stream", get(lines));
     let app = app.route("/large", get(large)).with_state(server).into_make_service_with_connect_info::<SocketAddr>();
     let serving = axum::serve(listener, app).with_graceful_shutdown(reached(phase.clone(), Phase::Closing));
@@ -98,6 +99,16 @@ async fn reached(mut phase: watch::Receiver<Phase>, wanted: Phase) {
 async fn answer(State(server): State<Server>, ConnectInfo(client): ConnectInfo<SocketAddr>) -> String {
     let client = client.ip().to_canonical();
     format!("{}\n", json!({"pod": server.pod, "node": server.node, "client": client}))
+}
+
+/// Each datagram gets the body of [`answer`].
+async fn answer_datagrams(socket: UdpSocket, server: Server) {
+    loop {
+        if let Ok((_, client)) = socket.recv_from(&mut [0]).await {
+            // The client counts a lost answer.
+            let _ = socket.send_to(answer(State(server.clone()), ConnectInfo(client)).await.as_bytes(), client).await;
+        }
+    }
 }
 
 /// One line that needs many full segments.

@@ -35,6 +35,8 @@ fn limit(scenario: &str, what: &str) -> Option<u64> {
     Some(match (scenario, what) {
         // Three hellos are missing after 300 ms. The rest is for the probes to the kernel, the decision and the client.
         (_, "failover" | "outage") => 500,
+        // The same, and 200 ms for the rules that avoid the dead pod.
+        (_, "last late TCP connection" | "last lost UDP query") => 700,
         // The leader needs an event, a decision and a write.
         (_, "two Services with one address") => 1_000,
         // The old leader releases its Lease.

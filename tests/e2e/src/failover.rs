@@ -5,14 +5,17 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use ironlb_lab::capture::Recording;
-use ironlb_lab::probe::Report;
+use ironlb_lab::probe::{INTERVAL, ONE_SYN, Probe, Report};
 use ironlb_lab::{Node, wait_for};
 
-use crate::cluster::{PATIENCE, TestCluster};
+use crate::cluster::{CLIENT, PATIENCE, TestCluster};
 use crate::{owner, web};
 
-/// The number of answers before the power cut, and after the failover: 1 s.
+/// The number of answers before the power cut: 1 s.
 const STEADY: usize = 100;
+
+/// The number of answers after the power cut. Chosen: 3 s, in which a dead pod would get a hundred connections.
+const RECOVERED: usize = 300;
 
 /// The result of a power cut.
 #[derive(Debug)]
@@ -23,8 +26,10 @@ pub struct Failover<'a> {
     pub cut_at: SystemTime,
     /// The time until the first announcement of the new owner.
     pub taken_over_after: Duration,
-    /// The client's measurements.
+    /// The client's TCP connections.
     pub report: Report,
+    /// The client's UDP queries.
+    pub queries: Report,
     /// All frames, from before the power cut.
     pub recording: Recording,
 }
@@ -35,15 +40,25 @@ impl Failover<'_> {
     pub fn outage(&self) -> Duration {
         self.report.longest_gap().length()
     }
+
+    /// The time from the power cut to the start of the last attempt that failed or had to repeat its SYN.
+    #[must_use]
+    pub fn last_failure(&self, report: &Report) -> Duration {
+        let failed = report.attempts.iter().filter(|attempt| attempt.outcome.is_err());
+        let last = failed.map(|attempt| report.started + attempt.started).max();
+        last.and_then(|at| at.duration_since(self.cut_at).ok()).unwrap_or_default()
+    }
 }
 
-/// Cuts the power of the vip's owner while a client connects 100 times per second. Waits until the client gets answers
-/// again. The node stays without power.
+/// Cuts the power of the vip's owner while a client makes 100 TCP connections and 100 UDP queries per second. Waits
+/// until the client gets answers again. The node stays without power.
 pub async fn cut_power_of_owner<'a>(cluster: &'a TestCluster, vip: Ipv4Addr, name: &str) -> Result<Failover<'a>> {
     // Started first, so that it contains the old owner's replies.
     let mut capture = cluster.capture(name)?;
     let from = owner::of(cluster, vip).await?;
     let probe = cluster.probe(name, vip)?;
+    let udp_log = cluster.record(&format!("{name}-udp.log"));
+    let udp = Probe::start_udp(INTERVAL, &cluster.site.netns(CLIENT), (vip, 80).into(), &udp_log, ONE_SYN)?;
     wait_for(PATIENCE, "a second of answers before the cut", || async {
         Ok((probe.so_far().ok() >= STEADY).then_some(()))
     })
@@ -68,12 +83,12 @@ pub async fn cut_power_of_owner<'a>(cluster: &'a TestCluster, vip: Ipv4Addr, nam
         let after = cut_at.duration_since(report.started).unwrap_or_default();
         report.successes().filter(|(attempt, _)| attempt.ended > after + Duration::from_millis(50)).count()
     };
-    wait_for(PATIENCE, "a second of answers after the cut", || async {
-        Ok((answered(&probe.so_far()) >= STEADY).then_some(()))
+    wait_for(PATIENCE, "answers after the cut", || async {
+        Ok((answered(&probe.so_far()) >= RECOVERED).then_some(()))
     })
     .await?;
-    let report = web::stop(probe).await?;
+    let (report, queries) = tokio::try_join!(web::stop(probe), web::stop(udp))?;
     let recording = tokio::task::spawn_blocking(move || capture.stop()).await??;
     let taken_over_after = first.duration_since(cut_at).unwrap_or_default();
-    Ok(Failover { from, to, cut_at, taken_over_after, report, recording })
+    Ok(Failover { from, to, cut_at, taken_over_after, report, queries, recording })
 }

@@ -40,6 +40,12 @@ spec:
     )
 }
 
+/// Adds UDP port 80 to the manifests of [`service`].
+#[must_use]
+pub fn with_udp(services: &str) -> String {
+    services.replace("ports: [", "ports: [{name: udp, protocol: UDP, port: 80, targetPort: 8080}, ")
+}
+
 /// The back end of the examples with this number of pods.
 pub fn web(replicas: u8) -> Result<String> {
     let text = example(&checkout("examples/web.yaml"))?;

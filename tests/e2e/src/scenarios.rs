@@ -133,6 +133,7 @@ pub fn nodes() -> SitePlan {
             owner_cut_off::SCENARIO,
             hellos_dropped::SCENARIO,
             connections::return_path::SCENARIO,
+            connections::pod_failover::SCENARIO,
             connections::layer2::SCENARIO,
         ],
     }
@@ -177,6 +178,7 @@ pub fn routers() -> SitePlan {
             layer2_and_bgp::SCENARIO,
             bgp_calm::SCENARIO,
             commands::SCENARIO,
+            connections::pod_failover::WITH_FORWARD_DROP,
             connections::bgp::SCENARIO,
             bgp_disruptions::SCENARIO,
             monitoring::SCENARIO,

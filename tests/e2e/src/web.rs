@@ -1,16 +1,18 @@
 //! The ready pods of the back end, and the pods that answer a client.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use ironlb_lab::netns::{CONTROL_PLANE, Netns};
-use ironlb_lab::probe::{ONE_SYN, Probe, Report};
+use ironlb_lab::probe::{INTERVAL, ONE_SYN, Probe, Report};
 use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
+use serde_json::json;
 
-use crate::cluster::PATIENCE;
+use crate::cluster::{CLIENT, PATIENCE};
 use crate::namespace::TestNamespace;
 use crate::release;
 
@@ -31,6 +33,45 @@ pub async fn none_is_terminating(ns: &TestNamespace<'_>) -> Result<()> {
         let pods = ns.kubectl(&["get", "pods", "-l", "app=web", "-o", "name"]).await?;
         let ready = ready_pods(ns).await?;
         ensure!(pods.lines().count() == ready.len(), "of {pods} only {ready:?} are ready");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Gives each node one pod of the Deployment, and Service `web` the UDP port 80 too. Waits until all nodes use both.
+pub async fn spread(ns: &TestNamespace<'_>) -> Result<()> {
+    let nodes = ns.cluster().site.nodes().len();
+    let ports = json!([
+        {"name": "http", "port": 80, "targetPort": 8080},
+        {"name": "udp", "protocol": "UDP", "port": 80, "targetPort": 8080},
+    ]);
+    let patch = json!({"spec": {"ports": ports}}).to_string();
+    ns.kubectl(&["patch", "service", "web", "--type=merge", "--patch", &patch]).await?;
+
+    let apart = json!([{"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "web"}}}]);
+    let affinity = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": apart}});
+    let template = json!({"spec": {"nodeSelector": null, "affinity": affinity}});
+    let strategy = json!({"rollingUpdate": {"maxUnavailable": "100%"}});
+    let patch = json!({"spec": {"replicas": nodes, "strategy": strategy, "template": template}}).to_string();
+    ns.kubectl(&["patch", "deployment", "web", "--type=merge", "--patch", &patch]).await?;
+
+    ns.wait_for_rollout().await?;
+    none_is_terminating(ns).await?;
+    every_node_forwards(ns, nodes).await
+}
+
+/// Waits for a series of TCP connections and UDP queries to port 80 of which none is late or lost. Chance can only delay
+/// such a series. With a dead pod among up to three, none has that luck.
+pub async fn all_are_answered(ns: &TestNamespace<'_>, vip: IpAddr) -> Result<()> {
+    const SERIES: usize = 100;
+    const TIMEOUT: Duration = Duration::from_secs(3);
+    let (client, target) = (ns.cluster().site.netns(CLIENT), SocketAddr::new(vip, 80));
+    let [tcp_log, udp_log] = ["tcp.log", "udp.log"].map(|name| ns.cluster().record(&ns.record(name)));
+    wait_for(PATIENCE, &format!("{SERIES} answers of {vip} in a row, by TCP and UDP"), || async {
+        let tcp = attempts(Probe::start(&client, target, &tcp_log, TIMEOUT)?, SERIES);
+        let udp = attempts(Probe::start_udp(INTERVAL, &client, target, &udp_log, TIMEOUT)?, SERIES);
+        let (tcp, udp) = tokio::try_join!(tcp, udp)?;
+        ensure!(tcp.failed() + udp.failed() == 0, "TCP {tcp}; UDP {udp}");
         Ok(Some(()))
     })
     .await

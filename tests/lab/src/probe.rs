@@ -1,4 +1,4 @@
-//! The measuring client: it opens a new TCP connection every 10 ms and records the answers.
+//! The measuring client: it opens a new TCP connection or UDP flow every 10 ms and records the answers.
 //!
 //! Each attempt uses its own socket and sends one request. Attempts can overlap.
 //!
@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use self::attempt::Transport;
 pub use self::attempt::{Answer, Attempt, Failure};
 pub use self::report::{Gap, Report};
 use crate::instrument;
@@ -29,7 +30,7 @@ use crate::slots;
 
 /// The time from the start of one attempt to the start of the next: 100 attempts a second. The limits of `make bench`
 /// assume this rate.
-const INTERVAL: Duration = Duration::from_millis(10);
+pub const INTERVAL: Duration = Duration::from_millis(10);
 
 /// Shorter than the time after which the kernel repeats a SYN: 1 s (RFC 6298 section 2.1).
 pub const ONE_SYN: Duration = Duration::from_millis(900);
@@ -64,6 +65,28 @@ impl Probe {
         log: &Path,
         patience: Duration,
     ) -> io::Result<Self> {
+        Self::spawn(Transport::Tcp, interval, netns, target, log, patience)
+    }
+
+    /// [`Probe::start_every`] with UDP. Each attempt is one datagram from a new port, like a DNS query.
+    pub fn start_udp(
+        interval: Duration,
+        netns: &Netns,
+        target: SocketAddr,
+        log: &Path,
+        patience: Duration,
+    ) -> io::Result<Self> {
+        Self::spawn(Transport::Udp, interval, netns, target, log, patience)
+    }
+
+    fn spawn(
+        transport: Transport,
+        interval: Duration,
+        netns: &Netns,
+        target: SocketAddr,
+        log: &Path,
+        patience: Duration,
+    ) -> io::Result<Self> {
         let file = BufWriter::new(File::create(log)?);
         let results = Arc::new(Mutex::new(Report::new(target, log.to_owned(), SystemTime::now())));
         let (stop, stopped) = oneshot::channel();
@@ -74,7 +97,7 @@ impl Probe {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             // The receiver waits for this message.
             let _ = started.send(());
-            runtime.block_on(run(target, interval, patience, file, &shared, stopped))
+            runtime.block_on(run(transport, target, interval, patience, file, &shared, stopped))
         })?;
         let mut probe = Self { results, stop: Some(stop), thread: Some(thread) };
         if has_started.recv().is_err() {
@@ -113,6 +136,7 @@ impl Drop for Probe {
 
 /// Starts attempts on time until `stopped`. Records each attempt at its end.
 async fn run(
+    transport: Transport,
     target: SocketAddr,
     interval: Duration,
     patience: Duration,
@@ -148,7 +172,7 @@ async fn run(
                     report.elapsed = began.elapsed();
                     report.latest_start = report.latest_start.max(late);
                 });
-                under_way.spawn(attempt::make(target, began, patience));
+                under_way.spawn(attempt::make(transport, target, began, patience));
             }
             Some(ended) = under_way.join_next() => {
                 let attempt = ended.map_err(io::Error::other)?;

@@ -2,6 +2,7 @@
 
 pub mod bgp;
 pub mod layer2;
+pub mod pod_failover;
 pub mod return_path;
 
 use std::io::ErrorKind;
@@ -156,6 +157,10 @@ async fn pod_on_every_node(ns: &TestNamespace<'_>) -> Result<()> {
 async fn service(ns: &TestNamespace<'_>, name: &str, eip: &str, more: &str) -> Result<[IpAddr; 2]> {
     ns.apply(&manifests::service(name, &ns.prefixed(eip), &format!("ipFamilyPolicy: RequireDualStack\n  {more}")))
         .await?;
+    two_addresses(ns, name).await
+}
+
+async fn two_addresses(ns: &TestNamespace<'_>, name: &str) -> Result<[IpAddr; 2]> {
     wait_for(PATIENCE, &format!("two addresses of {name}"), || async {
         let [one, other] = &ns.addresses(name).await?[..] else { return Ok(None) };
         Ok(Some([one.parse()?, other.parse()?]))

@@ -1,4 +1,4 @@
-//! The power of the vip's owner is cut.
+//! The power of the vip's owner is cut. Each node has a pod.
 
 use std::net::Ipv4Addr;
 
@@ -15,7 +15,7 @@ use crate::{handover, owner, release, web};
 /// All processes of the node are killed at once.
 pub const SCENARIO: Scenario = Scenario {
     name: "power-cut",
-    shows: "when the owner loses its power one other node takes the vip and keeps it",
+    shows: "when the owner loses its power one other node takes the vip, keeps it, and avoids the dead pod",
     first_address: 161,
     run: |ns| Box::pin(run(ns)),
 };
@@ -31,13 +31,10 @@ pub const WITHOUT_API_SERVER: Scenario = Scenario {
 async fn run_without_api_server(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let vip = ns.serve_web(2).await?;
+    web::spread(ns).await?;
     let owner = owner::of(cluster, vip).await?;
-    move_pods(ns, owner).await?;
     let others: Vec<&Node> = cluster.site.nodes().iter().filter(|node| node.name() != owner.name()).collect();
     snapshots_are_kept(ns, &others).await?;
-    // Without the API server, kube-proxy does not learn where the pods are now.
-    web::none_is_terminating(ns).await?;
-    web::every_node_forwards(ns, 2).await?;
     cluster.site.api_server().kill()?;
     let failover = async {
         for node in &others {
@@ -48,6 +45,7 @@ async fn run_without_api_server(ns: &TestNamespace<'_>) -> Result<()> {
             kept_snapshot_is_used(node).await?;
         }
         let failover = failover::cut_power_of_owner(cluster, vip, &ns.record("client")).await?;
+        web::all_are_answered(ns, vip.into()).await?;
         owner::stays_with(cluster, vip, failover.to).await?;
         anyhow::Ok(failover)
     }
@@ -55,9 +53,7 @@ async fn run_without_api_server(ns: &TestNamespace<'_>) -> Result<()> {
     cluster.site.api_server().start()?;
     cluster.site.api_ready().await?;
     let failover = failover?;
-    ns.print(&format!("{} -> {}: {}", failover.from.name(), failover.to.name(), failover.report));
-    ns.record_time("failover", failover.taken_over_after);
-    ns.record_time("outage", failover.outage());
+    record_times(ns, &failover);
     check_capture(vip, &failover)?;
     failover.from.power_on().await?;
     cluster.site.nodes_recovered().await?;
@@ -78,14 +74,13 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
 async fn once(ns: &TestNamespace<'_>, vip: Ipv4Addr, record: &str) -> Result<()> {
     let cluster = ns.cluster();
-    move_pods(ns, owner::of(cluster, vip).await?).await?;
+    web::spread(ns).await?;
     let before = ns.addresses("web").await?;
 
     let failover = failover::cut_power_of_owner(cluster, vip, record).await?;
-    ns.print(&format!("{} -> {}: {}", failover.from.name(), failover.to.name(), failover.report));
-    ns.record_time("failover", failover.taken_over_after);
-    ns.record_time("outage", failover.outage());
+    record_times(ns, &failover);
     check_capture(vip, &failover)?;
+    web::all_are_answered(ns, vip.into()).await?;
     let now = owner::of(cluster, vip).await?;
     ensure!(now.name() == failover.to.name(), "{vip} moved to {}", now.name());
     ensure!(ns.addresses("web").await? == before, "the Service's address changed");
@@ -101,10 +96,14 @@ async fn once(ns: &TestNamespace<'_>, vip: Ipv4Addr, record: &str) -> Result<()>
     Ok(())
 }
 
-/// Moves the pods to another node than the owner. So the power cut affects only the announcement.
-async fn move_pods(ns: &TestNamespace<'_>, owner: &Node) -> Result<()> {
-    let survivor = ns.cluster().site.nodes().iter().find(|node| node.name() != owner.name());
-    ns.move_web_to(survivor.unwrap_or(owner).name()).await
+fn record_times(ns: &TestNamespace<'_>, failover: &Failover<'_>) {
+    ns.print(&format!("{} -> {}: {}", failover.from.name(), failover.to.name(), failover.report));
+    ns.print(&format!("UDP {}", failover.queries));
+    ns.record_time("failover", failover.taken_over_after);
+    ns.record_time("outage", failover.outage());
+    for (what, report) in [("last late TCP connection", &failover.report), ("last lost UDP query", &failover.queries)] {
+        ns.record_time(what, failover.last_failure(report));
+    }
 }
 
 fn check_capture(vip: Ipv4Addr, failover: &Failover<'_>) -> Result<()> {

@@ -2,19 +2,25 @@
 
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
 use serde::Deserialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpSocket;
+use tokio::net::{TcpSocket, UdpSocket};
 use tokio::time::{Instant, timeout_at};
 
 use super::{ONE_SYN, lost_syn};
 
 /// An answer of the back end has about 200 bytes. A longer answer is from another server.
 const LONGEST_ANSWER: u64 = 64 * 1024;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Transport {
+    Tcp,
+    Udp,
+}
 
 /// The answer of the back end.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -116,10 +122,16 @@ impl fmt::Display for Attempt {
 }
 
 /// Makes one attempt in the calling thread's namespace.
-pub(super) async fn make(target: SocketAddr, began: Instant, patience: Duration) -> Attempt {
+pub(super) async fn make(transport: Transport, target: SocketAddr, began: Instant, patience: Duration) -> Attempt {
     let start = Instant::now();
     let mut port = None;
-    let outcome = match timeout_at(start + patience, ask(target, &mut port)).await {
+    let exchange = async {
+        match transport {
+            Transport::Tcp => ask(target, &mut port).await,
+            Transport::Udp => query(target, &mut port).await,
+        }
+    };
+    let outcome = match timeout_at(start + patience, exchange).await {
         Ok(outcome) => outcome,
         Err(_elapsed) => Err(Failure::TimedOut),
     };
@@ -153,6 +165,17 @@ async fn ask(target: SocketAddr, port: &mut Option<u16>) -> Result<Answer, Failu
     let mut answer = Vec::with_capacity(512);
     stream.take(LONGEST_ANSWER).read_to_end(&mut answer).await?;
     parse(&answer)
+}
+
+async fn query(target: SocketAddr, port: &mut Option<u16>) -> Result<Answer, Failure> {
+    let any: IpAddr = if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).await?;
+    *port = Some(socket.local_addr()?.port());
+    socket.connect(target).await?;
+    socket.send(b"?").await?;
+    let mut answer = [0; 512];
+    let length = socket.recv(&mut answer).await?;
+    serde_json::from_slice(&answer[..length]).map_err(|_| Failure::Unexpected)
 }
 
 fn parse(answer: &[u8]) -> Result<Answer, Failure> {
@@ -204,7 +227,7 @@ mod tests {
         // The port is in use, and nothing listens on it.
         let closed = TcpSocket::new_v4().unwrap();
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let attempt = make(closed.local_addr().unwrap(), Instant::now(), crate::PATIENCE).await;
+        let attempt = make(Transport::Tcp, closed.local_addr().unwrap(), Instant::now(), crate::PATIENCE).await;
         assert_eq!((attempt.outcome, attempt.port.is_some()), (Err(Failure::Refused), true));
     }
 

@@ -110,9 +110,26 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
 /// The number of faults so far that leave kube-proxy with an unreachable pod of this Service. Clients may then need to
 /// repeat a SYN.
 pub(crate) fn cut_off_pods(faults: &[Fault], service: usize, at: Duration) -> usize {
-    let is_swapped = faults.iter().any(|fault| fault.kind.action == Action::SwapPolicies);
-    let is_cluster = is_swapped || plan::SERVICES[service].ends_with("cluster");
+    let is_cluster = may_be_cluster(faults, service);
     faults.iter().filter(|fault| is_cluster && fault.kind.action.cuts_pods() && fault.from < at + EARLY).count()
+}
+
+/// True if kube-proxy may choose an unreachable pod at this time, and pod failover cannot prevent that.
+///
+/// The site has hellos only on the LAN of the clients. So speakers see a power cut, but no fault of the cluster link. A
+/// node that has booted answers probes before it has pods.
+pub(crate) fn may_get_dead_pod(faults: &[Fault], service: usize, at: Duration) -> bool {
+    let is_disturbed = faults.iter().any(|fault| fault.kind.action.disturbs_pod_failover());
+    let is_unprotected = |fault: &Fault| {
+        let from = if fault.kind.action == Action::Power && !is_disturbed { fault.to } else { fault.from };
+        (from.saturating_sub(EARLY)..fault.to + Duration::from_secs(plan::AFTER_END)).contains(&at)
+    };
+    may_be_cluster(faults, service) && faults.iter().any(|fault| fault.kind.action.cuts_pods() && is_unprotected(fault))
+}
+
+fn may_be_cluster(faults: &[Fault], service: usize) -> bool {
+    let is_swapped = faults.iter().any(|fault| fault.kind.action == Action::SwapPolicies);
+    is_swapped || plan::SERVICES[service].ends_with("cluster")
 }
 
 fn is_bgp(service: usize) -> bool {
@@ -199,15 +216,40 @@ mod tests {
         }
     }
 
-    /// The number of broken promises for the first Service, if the faults last from 10 s to 110 s.
+    #[test]
+    fn a_lost_query_is_excused_only_if_pod_failover_cannot_help() {
+        let rows = [
+            (&["power-cut"][..], 0, 50, false),
+            (&["power-cut", "api-down"], 2, 50, false),
+            (&["power-cut"], 0, 115, true),
+            (&["power-cut", "speaker-stall"], 0, 50, true),
+            (&["cluster-cable"], 0, 50, true),
+            (&["cluster-cable"], 1, 50, false),
+            (&["cluster-cable"], 0, 150, false),
+        ];
+        for (names, service, second, expected) in rows {
+            assert_eq!(
+                may_get_dead_pod(&faults(names), service, Duration::from_secs(second)),
+                expected,
+                "{names:?} {second}"
+            );
+        }
+    }
+
+    /// Faults that last from 10 s to 110 s.
+    fn faults(names: &[&str]) -> Vec<Fault> {
+        let (from, to) = (Duration::from_secs(10), Duration::from_secs(110));
+        let kinds = plan::KINDS.iter().filter(|kind| names.contains(&kind.name));
+        kinds.map(|kind| Fault { kind, node: 0, from, to }).collect()
+    }
+
+    /// The number of broken promises for the first Service.
     fn broken(names: &[&str], outage: Range<u64>, condition: Option<&str>) -> usize {
         let at = Duration::from_secs;
-        let kinds = plan::KINDS.iter().filter(|kind| names.contains(&kind.name));
-        let faults: Vec<_> = kinds.map(|kind| Fault { kind, node: 0, from: at(10), to: at(110) }).collect();
         let connections = (0..2000).map(|tenth| Duration::from_millis(tenth * 100));
         let (failed, served) = connections.partition(|start| outage.contains(&start.as_secs()));
         let shown = (0..200).map(|second| Shown { at: at(second), condition: condition.map(str::to_owned) }).collect();
-        judge(&faults, 0, false, &Seen { served, failed, shown }).broken.len()
+        judge(&faults(names), 0, false, &Seen { served, failed, shown }).broken.len()
     }
 
     #[test]

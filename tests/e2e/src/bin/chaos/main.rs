@@ -1,4 +1,4 @@
-//! `make chaos` injects random faults into a site while clients connect, and checks three promises.
+//! `make chaos` injects random faults into a site while clients use TCP and UDP, and checks three promises.
 //!
 //! Clients are served again within the limits in [`plan`]. While a controller can write, `Announced` follows what
 //! clients see within a minute. Open connections survive planned moves and upgrades, and hang only if their pod is
@@ -32,6 +32,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 
 use crate::judge::{Seen, Shown};
 use crate::plan::{Fault, Kind, SERVICES, Scope};
+use crate::site::Client;
 
 fn main() -> Result<ExitCode> {
     let sandbox = sandbox::enter(Lifetime::OfTheCommand)?;
@@ -96,15 +97,16 @@ async fn run(sandbox: &Sandbox, seed: u64) -> Result<Vec<u64>> {
 }
 
 /// Waits until the site is whole and no connection fails.
-async fn recover(ns: &TestNamespace<'_>, clients: &[Probe], within: Duration) -> Result<()> {
+async fn recover(ns: &TestNamespace<'_>, clients: &[Client], within: Duration) -> Result<()> {
     wait_for(within, "the site to be whole", || async {
         let since = SystemTime::now();
         sleep(site::TIMEOUT).await;
         site::is_whole(ns).await?;
         for (name, client) in SERVICES.iter().zip(clients) {
-            let report = client.so_far();
-            let mut recent = report.attempts.iter().filter(|attempt| report.started + attempt.ended > since);
-            ensure!(recent.all(|attempt| attempt.outcome.is_ok()), "connections to {name} fail");
+            for (what, report) in [("connections", client.tcp.so_far()), ("UDP queries", client.udp.so_far())] {
+                let mut recent = report.attempts.iter().filter(|attempt| report.started + attempt.ended > since);
+                ensure!(recent.all(|attempt| attempt.outcome.is_ok()), "{what} to {name} fail");
+            }
         }
         Ok(Some(()))
     })
@@ -114,7 +116,7 @@ async fn recover(ns: &TestNamespace<'_>, clients: &[Probe], within: Duration) ->
 /// Runs a round and prints its result. True if all promises held.
 async fn round(
     ns: &TestNamespace<'_>,
-    clients: &[Probe],
+    clients: &[Client],
     open: &mut [BusyConnections; 4],
     number: u64,
     plan: &[Fault],
@@ -143,28 +145,31 @@ async fn round(
 
     let mut seen = seen.into_inner();
     let mut broken: Vec<String> = recovered.err().iter().map(|error| format!("{error:#}")).collect();
-    let (mut outages, mut retries) = (vec![String::new(); faults.len()], 0);
+    let (mut outages, mut retries, mut unprotected) = (vec![String::new(); faults.len()], 0, 0);
     for (service, (seen, client)) in seen.iter_mut().zip(clients).enumerate() {
-        let mut report = client.so_far();
-        report.attempts.sort_by_key(|attempt| attempt.started);
-        for attempt in &report.attempts {
-            let Ok(at) = (report.started + attempt.started).duration_since(wall) else { continue };
-            let is_retry = attempt.outcome == Err(Failure::SynLost) && judge::cut_off_pods(&faults, service, at) > 0;
-            retries += usize::from(is_retry);
-            let list = if attempt.outcome.is_ok() || is_retry { &mut seen.served } else { &mut seen.failed };
-            list.push(at);
+        let is_retry = |failure, at| failure == Failure::SynLost && judge::cut_off_pods(&faults, service, at) > 0;
+        retries += add_attempts(&client.tcp, wall, seen, is_retry);
+        let mut queries = Seen::default();
+        unprotected +=
+            add_attempts(&client.udp, wall, &mut queries, |_, at| judge::may_get_dead_pod(&faults, service, at));
+
+        for (name, seen) in [(SERVICES[service].to_owned(), &*seen), (format!("{}, UDP", SERVICES[service]), &queries)]
+        {
+            let verdict = judge::judge(&faults, service, bgp.graceful, seen);
+            for (fault, outage) in verdict.outages {
+                outages[fault] += &format!("\n      {name}: {outage}");
+            }
+            broken.extend(verdict.broken.iter().map(|text| format!("{name}: {text}")));
         }
-        let (name, verdict) = (SERVICES[service], judge::judge(&faults, service, bgp.graceful, seen));
-        for (fault, outage) in verdict.outages {
-            outages[fault] += &format!("\n      {name}: {outage}");
-        }
-        broken.extend(verdict.broken.iter().map(|text| format!("{name}: {text}")));
     }
     for ((fault, nodes), outages) in faults.iter().zip(&targets).zip(&outages) {
         let on = if fault.kind.scope == Scope::All { String::new() } else { format!(" on {}", nodes[0].name()) };
         let (from, to) = (fault.from.as_secs_f32(), fault.to.as_secs_f32());
         let outages = if outages.is_empty() { " no outage" } else { outages };
         println!("  {}{on}, from {from:.0} s to {to:.0} s:{outages}", fault.kind.name);
+    }
+    if unprotected > 0 {
+        println!("  {unprotected} UDP queries were lost while pod failover could not help");
     }
     if retries > 0 {
         println!("  {retries} new connections worked after a repeated SYN");
@@ -177,6 +182,31 @@ async fn round(
         keep_evidence(ns, number, wall, &mut seen).await?;
     }
     Ok(broken.is_empty())
+}
+
+/// Adds the attempts since `begun` to `seen`. A failure counts as served if `is_excused` is true for it and its time.
+/// Returns the number of such failures.
+fn add_attempts(
+    client: &Probe,
+    begun: SystemTime,
+    seen: &mut Seen,
+    is_excused: impl Fn(Failure, Duration) -> bool,
+) -> usize {
+    let mut report = client.so_far();
+    report.attempts.sort_by_key(|attempt| attempt.started);
+    let mut excused = 0;
+    for attempt in &report.attempts {
+        let Ok(at) = (report.started + attempt.started).duration_since(begun) else { continue };
+        match attempt.outcome {
+            Ok(_) => seen.served.push(at),
+            Err(failure) if is_excused(failure, at) => {
+                excused += 1;
+                seen.served.push(at);
+            }
+            Err(_) => seen.failed.push(at),
+        }
+    }
+    excused
 }
 
 /// Prints how many long connections have failed, and returns the broken promises. A Service with a failure gets new

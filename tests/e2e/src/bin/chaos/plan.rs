@@ -151,6 +151,13 @@ impl Action {
         matches!(self, Self::Power | Self::Unplug(Cluster) | Self::Mute(Cluster) | Self::Deafen(Cluster))
     }
 
+    /// True if a speaker may not avoid the pods of a dead node: it does not run, hears no other speaker, or has older
+    /// objects than others.
+    pub(crate) fn disturbs_pod_failover(self) -> bool {
+        let is_link = matches!(self, Self::Unplug(_) | Self::Mute(_) | Self::Deafen(_));
+        is_link || matches!(self, Self::Stall("speaker") | Self::BlockApiServer)
+    }
+
     /// True if open connections must survive.
     pub(crate) fn keeps_connections(self) -> bool {
         let is_planned =

@@ -110,14 +110,22 @@ fn services(is_swapped: bool) -> String {
         let more = format!("externalTrafficPolicy: {policy}\n  loadBalancerIP: {vip}");
         manifests::service(name, eip, &more).replace("app: web", &format!("app: {app}"))
     });
-    all.collect::<Vec<_>>().join("---\n")
+    manifests::with_udp(&all.collect::<Vec<_>>().join("---\n"))
 }
 
-/// Starts a client for each Service.
-pub(crate) fn clients(cluster: &TestCluster) -> Result<Vec<Probe>> {
+/// The measuring clients of one Service.
+pub(crate) struct Client {
+    pub(crate) tcp: Probe,
+    pub(crate) udp: Probe,
+}
+
+/// Starts the clients of each Service.
+pub(crate) fn clients(cluster: &TestCluster) -> Result<Vec<Client>> {
     let start = |(name, vip): (&&str, Ipv4Addr)| {
-        let host = client_of(cluster, name)?;
-        Ok(Probe::start_every(INTERVAL, &host, (vip, 80).into(), &cluster.record(&format!("{name}.log")), TIMEOUT)?)
+        let (host, target) = (client_of(cluster, name)?, (vip, 80).into());
+        let tcp = Probe::start_every(INTERVAL, &host, target, &cluster.record(&format!("{name}.log")), TIMEOUT)?;
+        let udp = Probe::start_udp(INTERVAL, &host, target, &cluster.record(&format!("{name}-udp.log")), TIMEOUT)?;
+        Ok(Client { tcp, udp })
     };
     SERVICES.iter().zip(vips()).map(start).collect()
 }

@@ -284,17 +284,12 @@ async fn fail_over(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr,
     let also = if is_api_down { " while the API server is down" } else { "" };
     console.step(&format!("The power of the owner is cut{also}"));
     let cluster = ns.cluster();
-    let old_owner = owner::of(cluster, vip).await?;
-    let survivor = cluster.site.nodes().iter().find(|node| node.name() != old_owner.name()).context("one node only")?;
     console.print(&format!(
-        "{CLIENT} connects 100 times per second. The pods are moved to {}, so only the owner is lost.",
-        survivor.name()
+        "Each node has a pod, so one dies too. {CLIENT} makes 100 TCP connections and 100 UDP queries per second."
     ));
-    console.waiting("moving the pods", ns.move_web_to(survivor.name())).await.0?;
+    console.waiting("starting a pod on each node", web::spread(ns)).await.0?;
+    let old_owner = owner::of(cluster, vip).await?;
     if is_api_down {
-        // Without the API server, kube-proxy does not learn where the pods are now.
-        web::none_is_terminating(ns).await?;
-        web::every_node_forwards(ns, 3).await?;
         cluster.site.api_server().kill()?;
     }
     let measured = failover::cut_power_of_owner(cluster, vip, "demo-failover");
@@ -311,11 +306,12 @@ async fn fail_over(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr,
         cut.taken_over_after.as_millis(),
         cut.to.name()
     ));
-    let (all, failed) = (cut.report.attempts.len(), cut.report.failed());
-    console.fact(&format!(
-        "outage for the client: {} ms ({failed} of {all} connections failed)",
-        cut.outage().as_millis()
-    ));
+    console.fact(&format!("outage for the client: {} ms", cut.outage().as_millis()));
+    for (what, report) in [("TCP connections were late", &cut.report), ("UDP queries were lost", &cut.queries)] {
+        let (all, failed, last) = (report.attempts.len(), report.failed(), cut.last_failure(report).as_millis());
+        console.fact(&format!("{failed} of {all} {what}, the last one {last} ms after the power cut"));
+    }
+    console.print("kube-proxy still lists the dead pod, so the new owner chooses among the living pods itself.");
     console.print("Each speaker sends ten hellos a second. If three are missing and the node's kernel is silent, the node is dead.");
     handover::check_owners(&cut.recording, vip, &[old, new])?;
     console.fact(&format!("the capture shows first {old}, then {new}, never both"));

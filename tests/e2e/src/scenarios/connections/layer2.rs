@@ -22,7 +22,7 @@ use crate::{owner, release, row, web};
 /// IPv4 and IPv6, both traffic policies, and a pod on each of three nodes.
 pub const SCENARIO: Scenario = Scenario {
     name: "layer2-connections",
-    shows: "open connections survive each planned move and an upgrade; behind a source filter a cordon moves nothing and none hangs; unknown connections are reset; a dead node's pod costs a retry; vips answer ping and refuse other ports",
+    shows: "open connections survive each planned move and an upgrade; behind a source filter a cordon moves nothing and none hangs; unknown connections are reset; a dead node's pod fails no connection; vips answer ping and refuse other ports",
     first_address: 220,
     run: |ns| Box::pin(run(ns)),
 };

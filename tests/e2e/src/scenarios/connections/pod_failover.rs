@@ -1,0 +1,140 @@
+//! A node with a pod loses its link, and Kubernetes does not notice. Another node owns the vips.
+
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use ironlb_lab::{Netns, wait_for};
+use serde_json::json;
+
+use super::layer2::{drain_all_except, owned_by, restore_nodes};
+use super::{pod_on_every_node, two_addresses};
+use crate::cluster::{CLIENT, PATIENCE};
+use crate::long_connection::{Broken, BusyConnections, LongConnection};
+use crate::namespace::TestNamespace;
+use crate::runner::Scenario;
+use crate::scenarios::explain::contains;
+use crate::{manifests, release, row, web};
+
+/// IPv4 and IPv6, TCP and UDP.
+pub const SCENARIO: Scenario = Scenario {
+    name: "pod-failover",
+    shows: "new connections avoid the pod of a dead node, its open ones end, an idle one survives, and the rules end with the outage",
+    first_address: 226,
+    run: |ns| Box::pin(run(ns, "ACCEPT")),
+};
+
+/// For kube-proxy in iptables mode, which then accepts only the connections with its mark.
+pub const WITH_FORWARD_DROP: Scenario =
+    Scenario { name: "pod-failover-iptables", run: |ns| Box::pin(run(ns, "DROP")), ..SCENARIO };
+
+async fn run(ns: &TestNamespace<'_>, forward_policy: &str) -> Result<()> {
+    set_forward_policy(ns, forward_policy).await?;
+    let outcome = steps(ns).await;
+    ns.cluster().site.cable("n3", true)?;
+    outcome.and(set_forward_policy(ns, "ACCEPT").await).and(restore_nodes(ns).await)
+}
+
+/// Only on the owner, because the other nodes get masqueraded packets without a mark.
+async fn set_forward_policy(ns: &TestNamespace<'_>, policy: &str) -> Result<()> {
+    for program in ["iptables", "ip6tables"] {
+        ns.cluster().site.node(1).netns().exec(&[program, "--policy", "FORWARD", policy]).await?;
+    }
+    Ok(())
+}
+
+async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
+    let site = &ns.cluster().site;
+    let vips = serve(ns).await?;
+    let client = site.netns(CLIENT);
+    let (mut to_living, mut to_dead) = (BusyConnections::default(), BusyConnections::default());
+    let (mut idle, mut flows) = (Vec::new(), Vec::new());
+    for vip in vips {
+        to_living.add(connection_to("web-n2", &client, vip).await?)?;
+        to_dead.add(connection_to("web-n3", &client, vip).await?)?;
+        idle.push(connection_to("web-n3", &client, vip).await?);
+        flows.push(flow_to("web-n3", &client, vip).await?);
+    }
+    ensure!(!has_rules(ns).await?, "a healthy cluster has rules for pod failover");
+
+    site.cable("n3", false)?;
+    for vip in vips {
+        web::all_are_answered(ns, vip).await?;
+    }
+    operator_sees_it(ns).await?;
+    let ended = to_dead.broken(PATIENCE).await;
+    let reset = ended.iter().filter(|connection| matches!(connection, Broken::Failed(_)));
+    ensure!(reset.count() == to_dead.count(), "not all connections to the dead pod were reset: {ended:#?}");
+    for flow in &flows {
+        wait_for(PATIENCE, "a UDP flow to get a living pod", || async { exchange(flow).map(Some) }).await?;
+    }
+    let pods = web::ready_pods(ns).await?;
+    ensure!(pods.contains_key("web-n3"), "Kubernetes has noticed the failure first");
+
+    site.cable("n3", true)?;
+    wait_for(PATIENCE, "the rules to end", || async { Ok((!has_rules(ns).await?).then_some(())) }).await?;
+    idle.iter_mut().try_for_each(LongConnection::works)?;
+    let broken = to_living.broken(PATIENCE).await;
+    ensure!(broken.is_empty(), "connections to a living pod: {broken:#?}");
+    site.nodes_recovered().await?;
+    release::wait_until_ready(ns.cluster()).await
+}
+
+/// Returns the addresses of a Service with a pod on each node. n1 owns them.
+async fn serve(ns: &TestNamespace<'_>) -> Result<[IpAddr; 2]> {
+    drain_all_except(ns, &["n1"]).await?;
+    row::eip(ns, "both", json!({"address": format!("{}, fd00::226:1", ns.range(1))})).await?;
+    pod_on_every_node(ns).await?;
+    let service = manifests::service("web", &ns.prefixed("both"), "ipFamilyPolicy: RequireDualStack");
+    ns.apply(&manifests::with_udp(&service)).await?;
+
+    let vips = two_addresses(ns, "web").await?;
+    owned_by(ns, &vips, &["n1"]).await?;
+    for vip in vips {
+        web::wait_until_forwarded(ns, &ns.cluster().site.netns(crate::cluster::ASKER), (vip, 80).into()).await?;
+    }
+    Ok(vips)
+}
+
+async fn connection_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<LongConnection> {
+    wait_for(PATIENCE, &format!("a connection through {vip} to {pod}"), || async {
+        let mut connection = LongConnection::open(client, (vip, 80).into())?;
+        Ok(connection.get("/")?.contains(pod).then_some(connection))
+    })
+    .await
+}
+
+/// A flow that conntrack counts as open.
+async fn flow_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<UdpSocket> {
+    let flow = wait_for(PATIENCE, &format!("a UDP flow through {vip} to {pod}"), || async {
+        let flow = client.run(|| UdpSocket::bind("[::]:0"))??;
+        flow.connect(SocketAddr::new(vip, 80))?;
+        flow.set_read_timeout(Some(Duration::from_secs(1)))?;
+        Ok(exchange(&flow)?.contains(pod).then_some(flow))
+    })
+    .await?;
+    tokio::time::sleep(Duration::from_millis(2100)).await;
+    wait_for(PATIENCE, "another answer", || async { exchange(&flow).map(Some) }).await?;
+    Ok(flow)
+}
+
+fn exchange(flow: &UdpSocket) -> Result<String> {
+    let mut answer = [0; 512];
+    flow.send(b"?")?;
+    let length = flow.recv(&mut answer)?;
+    Ok(String::from_utf8_lossy(&answer[..length]).into_owned())
+}
+
+async fn has_rules(ns: &TestNamespace<'_>) -> Result<bool> {
+    Ok(ns.cluster().site.node(1).netns().exec(&["nft", "list", "tables"]).await?.contains("ironlb-pods"))
+}
+
+async fn operator_sees_it(ns: &TestNamespace<'_>) -> Result<()> {
+    wait_for(PATIENCE, "the metrics and the Speaker to show the pod failover", || async {
+        let metrics = release::speaker_metrics(ns.cluster().site.node(1)).await?;
+        ensure!(metrics.sum("ironlb_speaker_condition", &["PodFailoverActive"]) > 0.0, "no metric shows it");
+        let speaker = ns.kubectl(&["get", "speaker", "n1", "-o", "jsonpath={.status.conditions}"]).await?;
+        contains(&speaker, &["PodFailoverActive", "pods on n3"]).map(Some)
+    })
+    .await
+}
