@@ -71,9 +71,9 @@ struct Silence {
 
 impl Silence {
     /// Counts the last probe as unanswered.
-    fn count_probe(&mut self, host_heard_at: Timestamp) {
+    fn count_probe(&mut self, host_heard_at: Option<Timestamp>) {
         let Some(probed_at) = self.probed_at else { return };
-        if host_heard_at < probed_at {
+        if host_heard_at.is_none_or(|at| at < probed_at) {
             self.unheard += 1;
             if self.unheard >= MISSED {
                 // The fault may be at this node.
@@ -109,7 +109,7 @@ struct Suspect {
     /// The source of the node's last answer.
     mac: Option<MacAddr>,
     /// The last frame of any host on the interface.
-    host_heard_at: Timestamp,
+    host_heard_at: Option<Timestamp>,
     /// `None` after [`WATCHED_FOR`].
     probe_at: Option<Timestamp>,
 }
@@ -125,7 +125,7 @@ impl Suspect {
             services: BTreeMap::new(),
             silence: if is_dead { dead } else { Silence::default() },
             mac: None,
-            host_heard_at: now,
+            host_heard_at: None,
             probe_at: Some(now + target.delay),
             target,
         }
@@ -145,7 +145,7 @@ impl Suspect {
 
         // After a probe without an answer, the node may have another MAC address.
         let mut probes = vec![(self.target.address, self.mac.take().unwrap_or(MacAddr::BROADCAST))];
-        if is_silent && now.since(self.host_heard_at) >= QUIET {
+        if is_silent && self.host_heard_at.is_none_or(|at| now.since(at) >= QUIET) {
             probes.extend(self.target.witnesses.iter().map(|host| (*host, MacAddr::BROADCAST)));
         }
         probes
@@ -236,7 +236,7 @@ impl DeadNodes {
     pub fn hear(&mut self, interface: &InterfaceName, sender: Option<(IpAddr, MacAddr)>, now: Timestamp) -> bool {
         let mut has_returned = false;
         for suspect in self.suspects.values_mut().filter(|suspect| suspect.target.interface == *interface) {
-            suspect.host_heard_at = now;
+            suspect.host_heard_at = Some(now);
             if let Some((address, source)) = sender
                 && address == suspect.target.address
             {
