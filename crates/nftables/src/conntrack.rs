@@ -1,6 +1,7 @@
-//! Deletes the conntrack entries of UDP flows to dead pods. The numbers are from `linux/netfilter/nfnetlink_conntrack.h`.
+//! Deletes the conntrack entries that keep clients with dead pods. The numbers are from
+//! `linux/netfilter/nfnetlink_conntrack.h`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd as _, OwnedFd};
@@ -21,24 +22,26 @@ use crate::table::nested;
 const CTA_TUPLE_ORIG: u16 = 1;
 const CTA_TUPLE_PROTO: u16 = 2;
 const CTA_PROTO_NUM: u16 = 1;
+const CTA_STATUS: u16 = 3;
 const CTA_ID: u16 = 12;
 const CTA_ZONE: u16 = 18;
 const CTA_FILTER: u16 = 25;
+const CTA_STATUS_MASK: u16 = 26;
 const CTA_FILTER_ORIG_FLAGS: u16 = 1;
 
 /// The filter compares the transport protocol (`nf_conntrack_netlink.c`, Linux 5.8).
 const FILTER_BY_PROTOCOL: u32 = 1 << 3;
 
-/// The UDP flows of one family that must get another pod. No rule can do that, because NAT applies only to the first
-/// packet of a flow.
+/// The UDP flows and unanswered SYNs of one family that must get another pod. No rule can do that, because NAT applies
+/// only to the first packet of a flow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadFlows {
     family: IpFamily,
     /// By the address and port of the Service, and those of the pod.
-    scopes: BTreeMap<(SocketAddr, SocketAddr), Scope>,
+    scopes: BTreeMap<(Transport, SocketAddr, SocketAddr), Scope>,
 }
 
-/// Which flows to a dead pod are deleted. Each scope includes the one before it.
+/// Which UDP flows to a dead pod are deleted. Each scope includes the one before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Scope {
     /// Single exchanges, such as DNS queries. A later query from the same port would get the same pod.
@@ -57,14 +60,17 @@ impl Scope {
         }
     }
 
-    /// The smallest scope with this entry. Conntrack calls a flow assured if it continues for 2 s after a reply.
-    fn needed_for(status: Status) -> Self {
-        if status.contains(Status::Assured) {
-            Self::All
-        } else if status.contains(Status::SeenReply) {
-            Self::Finished
-        } else {
-            Self::Unanswered
+    /// Conntrack calls a UDP flow assured if it continues for 2 s after a reply.
+    fn includes(self, transport: Transport, status: Status) -> bool {
+        let is_answered = status.contains(Status::SeenReply);
+        if transport != Transport::Udp {
+            // An open TCP connection needs its entry for the reset, or for the return of the node.
+            return !is_answered;
+        }
+        match self {
+            Self::Finished => is_answered && !status.contains(Status::Assured),
+            Self::Unanswered => !status.contains(Status::Assured),
+            Self::All => true,
         }
     }
 }
@@ -74,9 +80,11 @@ impl DeadFlows {
     #[must_use]
     pub fn new(family: IpFamily, failover: &PodFailover) -> Self {
         let mut scopes = BTreeMap::new();
-        for one in failover.ports.iter().filter(|one| one.port.transport == Transport::Udp) {
+        for one in &failover.ports {
             let service = SocketAddr::new(one.vip, one.port.number);
-            scopes.extend(one.dead.iter().map(|(pod, outage)| ((service, *pod), Scope::of(*outage, one.has_moved))));
+            for (pod, outage) in &one.dead {
+                scopes.insert((one.port.transport, service, *pod), Scope::of(*outage, one.has_moved));
+            }
         }
         Self { family, scopes }
     }
@@ -90,18 +98,19 @@ impl DeadFlows {
     /// Deletes the entries in the network namespace of this thread, and returns their number. A short outage leaves open
     /// flows alone.
     ///
-    /// This reads all UDP entries of the family. Load the table first, or kube-proxy may choose a dead pod again.
+    /// This reads all UDP entries of the family, and before Linux 5.15 all TCP entries. Load the table first, or kube-proxy may choose a dead pod again.
     ///
     /// # Errors
     /// The administrator must act: the process lacks `NET_ADMIN`, or the kernel lacks `NF_CT_NETLINK`.
     pub fn delete(&self) -> io::Result<usize> {
-        if self.scopes.is_empty() {
-            return Ok(0);
-        }
+        let transports: BTreeSet<Transport> = self.scopes.keys().map(|(transport, ..)| *transport).collect();
+        transports.into_iter().map(|transport| self.delete_of(transport)).sum()
+    }
 
+    fn delete_of(&self, transport: Transport) -> io::Result<usize> {
         // A socket can do nothing else during a dump, and clients decide how many entries there are to keep.
         let (dump, deletions) = (open_socket()?, open_socket()?);
-        self.request(&dump, list_udp_entries(), NLM_F_DUMP)?;
+        self.request(&dump, list_entries(transport), NLM_F_DUMP)?;
 
         let mut deleted = 0;
         let mut buffer = vec![0; LONGEST_REPLY];
@@ -109,7 +118,7 @@ impl DeadFlows {
             for reply in receive(&dump, &mut buffer)? {
                 let NetlinkPayload::InnerMessage(message) = reply else { return Ok(deleted) };
                 if let NetfilterMessageInner::Conntrack(ConntrackMessage::New(entry)) = message.inner
-                    && self.is_dead(&entry)
+                    && self.is_dead(transport, &entry)
                 {
                     deleted += usize::from(self.delete_entry(&deletions, entry, &mut buffer)?);
                 }
@@ -117,17 +126,18 @@ impl DeadFlows {
         }
     }
 
-    fn is_dead(&self, entry: &[Attribute]) -> bool {
-        let (mut service, mut pod, mut needed) = (None, None, Scope::All);
+    fn is_dead(&self, transport: Transport, entry: &[Attribute]) -> bool {
+        let (mut service, mut pod, mut status) = (None, None, None);
         for attribute in entry {
             match attribute {
-                Attribute::CtaTupleOrig(tuple) => service = udp_ends(tuple).map(|(_, destination)| destination),
-                Attribute::CtaTupleReply(tuple) => pod = udp_ends(tuple).map(|(source, _)| source),
-                Attribute::CtaStatus(status) => needed = Scope::needed_for(*status),
+                Attribute::CtaTupleOrig(tuple) => service = ends(transport, tuple).map(|(_, destination)| destination),
+                Attribute::CtaTupleReply(tuple) => pod = ends(transport, tuple).map(|(source, _)| source),
+                Attribute::CtaStatus(bits) => status = Some(*bits),
                 _ => {}
             }
         }
-        service.zip(pod).and_then(|flow| self.scopes.get(&flow)).is_some_and(|scope| *scope >= needed)
+        let (Some(service), Some(pod), Some(status)) = (service, pod, status) else { return false };
+        self.scopes.get(&(transport, service, pod)).is_some_and(|scope| scope.includes(transport, status))
     }
 
     /// Returns false if the entry is gone already. `entry` must have its original tuple: a request without a tuple
@@ -152,10 +162,15 @@ impl DeadFlows {
 }
 
 /// The typed attributes of `netlink-packet-netfilter` cannot mark the filter as nested, which the kernel requires.
-fn list_udp_entries() -> ConntrackMessage {
-    let udp = nested(CTA_TUPLE_PROTO, &[DefaultNla::new(CTA_PROTO_NUM, vec![Protocol::Udp.into()])]);
+fn list_entries(transport: Transport) -> ConntrackMessage {
+    let protocol = nested(CTA_TUPLE_PROTO, &[DefaultNla::new(CTA_PROTO_NUM, vec![protocol(transport).into()])]);
     let by_protocol = DefaultNla::new(CTA_FILTER_ORIG_FLAGS, FILTER_BY_PROTOCOL.to_ne_bytes().into());
-    let attributes = vec![nested(CTA_TUPLE_ORIG, &[udp]), nested(CTA_FILTER, &[by_protocol])];
+    let mut attributes = vec![nested(CTA_TUPLE_ORIG, &[protocol]), nested(CTA_FILTER, &[by_protocol])];
+    if transport != Transport::Udp {
+        // Only the entries without a reply. Kernels before Linux 5.15 ignore this.
+        attributes.push(DefaultNla::new(CTA_STATUS, 0_u32.to_be_bytes().into()));
+        attributes.push(DefaultNla::new(CTA_STATUS_MASK, Status::SeenReply.bits().to_be_bytes().into()));
+    }
     ConntrackMessage::Other { message_type: ConntrackMessageType::Get.into(), attributes }
 }
 
@@ -175,14 +190,20 @@ fn receive(socket: &OwnedFd, buffer: &mut [u8]) -> io::Result<Vec<NetlinkPayload
     Ok(messages)
 }
 
+fn protocol(transport: Transport) -> Protocol {
+    match transport {
+        Transport::Tcp => Protocol::Tcp,
+        Transport::Udp => Protocol::Udp,
+        Transport::Sctp => Protocol::Sctp,
+    }
+}
+
 /// The source and the destination of one direction. `None` for another protocol.
-fn udp_ends(tuple: &[Tuple]) -> Option<(SocketAddr, SocketAddr)> {
+fn ends(transport: Transport, tuple: &[Tuple]) -> Option<(SocketAddr, SocketAddr)> {
     let [Tuple::Ip(addresses), Tuple::Proto(ports), ..] = tuple else { return None };
     let [IPTuple::SourceAddress(source), IPTuple::DestinationAddress(destination)] = addresses[..] else { return None };
-    let [ProtoTuple::Protocol(Protocol::Udp), ProtoTuple::SourcePort(from), ProtoTuple::DestinationPort(to)] =
-        ports[..]
-    else {
+    let [ProtoTuple::Protocol(found), ProtoTuple::SourcePort(from), ProtoTuple::DestinationPort(to)] = ports[..] else {
         return None;
     };
-    Some((SocketAddr::new(source, from), SocketAddr::new(destination, to)))
+    (found == protocol(transport)).then(|| (SocketAddr::new(source, from), SocketAddr::new(destination, to)))
 }

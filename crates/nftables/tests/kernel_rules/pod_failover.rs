@@ -81,6 +81,24 @@ fn a_long_outage_resets_only_the_busy_connections_of_its_port() {
     }
 }
 
+/// Otherwise each repeated SYN would go to the dead pod, if SYN retry takes that pod for slow.
+#[test]
+fn only_the_tcp_entries_without_a_reply_are_deleted() {
+    for site in sites() {
+        prepare(&site);
+        let open = site.open();
+        site.pod(1)
+            .sh("nft 'table inet dead { chain syns { type filter hook input priority 0; tcp flags == syn drop; }; }'");
+        assert!(site.connect(site.vip(), 80, Duration::from_millis(500)).is_err());
+
+        let flows = DeadFlows::new(site.family, &failover(site.failover_port(1)));
+        assert_eq!(site.node(1).run(|| flows.delete()).unwrap(), 1);
+        let left = site.node(1).sh(&format!("conntrack -L -p tcp --dst {}", site.vip()));
+        assert!(left.lines().count() == 1 && left.contains("ESTABLISHED"), "{left}");
+        assert_eq!(echo(&open), Ok(()));
+    }
+}
+
 #[test]
 fn open_udp_flows_get_another_pod_only_in_a_long_outage() {
     for site in sites() {

@@ -34,7 +34,7 @@ pub(crate) struct Packets {
 pub(super) struct Tables {
     id: u64,
     all: BTreeMap<(Feature, IpFamily), io::Result<LoadedTable>>,
-    /// The UDP flows of the loaded pod failover, if their conntrack entries are deleted.
+    /// The flows of the loaded pod failover, if their conntrack entries are deleted.
     deleted: BTreeMap<IpFamily, DeadFlows>,
     /// Until the next check.
     deletions_left: u8,
@@ -217,9 +217,9 @@ fn delete(flows: &DeadFlows) -> bool {
     let result = flows.delete();
     match &result {
         Ok(0) => {}
-        Ok(count) => info!(count, "deleted the conntrack entries of UDP flows to the pods of a dead node"),
+        Ok(count) => info!(count, "deleted the conntrack entries of flows to the pods of a dead node"),
         Err(error) => {
-            warn!({ fields::ERROR } = %error, "cannot delete the conntrack entries of UDP flows; trying again")
+            warn!({ fields::ERROR } = %error, "cannot delete the conntrack entries of flows to dead pods; trying again")
         }
     }
     result.is_ok()
