@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_telemetry::{Description, PROCESS_METRICS, describe};
+use ironlb_telemetry::{Description, LOG_METRICS, PROCESS_METRICS, describe};
 
 use crate::named::{all_exist, names, repository};
 
@@ -23,7 +23,7 @@ fn sections() -> [(&'static str, &'static str, Vec<Description>); 6] {
     let [cluster, controller] = ironlb_controller::metrics();
     let (cluster, old_cluster) = cluster.into_iter().partition(is_ours);
     let (speaker, old_speaker) = ironlb_speaker::metrics().into_iter().partition(is_ours);
-    let both = [describe(ironlb_k8s::API_METRICS), describe(PROCESS_METRICS)].concat();
+    let both = [describe(ironlb_k8s::API_METRICS), describe(LOG_METRICS), describe(PROCESS_METRICS)].concat();
     [
         ("The cluster", "Only the leading controller has series of these metrics.", cluster),
         ("The controller", "Each replica has these metrics.", controller),

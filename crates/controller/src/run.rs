@@ -34,7 +34,7 @@ const LOG_AFTER: Duration = Duration::from_secs(5);
 /// the controller waits.
 pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) -> anyhow::Result<()> {
     let Args { cluster, pod_name, conflict_quarantine, telemetry } = args;
-    telemetry.start_logging()?;
+    let log = telemetry.start_logging()?;
     let version = env!("CARGO_PKG_VERSION");
     info!(version, commit, pod = pod_name, namespace = cluster.namespace, "starting controller");
 
@@ -42,6 +42,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let readiness = Readiness::new();
     let gate = readiness.gate("watches");
     let mut metrics = Metrics::new(version, commit, None);
+    log.add_metrics_to(&mut metrics);
 
     let clients = Clients::connect(&cluster.source()).await?;
     let stores = Arc::new(Stores::start(&clients, &cluster.namespace, cluster.scope(Scope::controller()), &mut tasks));

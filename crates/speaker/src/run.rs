@@ -54,7 +54,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         telemetry,
     } = args;
 
-    let log_limit = telemetry.start_logging()?;
+    let log = telemetry.start_logging()?;
     let incarnation = incarnation()?;
     let version = env!("CARGO_PKG_VERSION");
     // Before all steps that can log a warning, so that it is the first line.
@@ -67,10 +67,12 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     }
 
     let mut tasks = JoinSet::new();
+    let log_limit = log.limit.clone();
     tasks.spawn(async { match log_limit.run().await {} });
     let readiness = Readiness::new();
     let gate = readiness.gate("speaking");
     let mut metrics = Metrics::new(version, commit, Some(&node_name));
+    log.add_metrics_to(&mut metrics);
 
     let (layer2, observations) = start_layer2(layer2_config(announce_rate, announce_refresh)).await?;
     let node = NodeName::from(node_name);

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    AdminServer, BindError, Liveness, LogError, LogFormat, LogLimit, Metrics, RETRY, Readiness, admin_router,
+    AdminServer, BindError, Liveness, Log, LogError, LogFormat, Metrics, RETRY, Readiness, admin_router,
     serve_when_free, start_logging,
 };
 
@@ -43,7 +43,7 @@ pub struct TelemetryArgs {
 
 impl TelemetryArgs {
     /// Must be called once for each process.
-    pub fn start_logging(&self) -> Result<LogLimit, LogError> {
+    pub fn start_logging(&self) -> Result<Log, LogError> {
         start_logging(self.log_format, &self.log_level)
     }
 

@@ -36,7 +36,7 @@ mod readiness;
 pub use admin::{AdminServer, BindError, MAX_CONNECTIONS, RETRY, admin_router, serve_when_free};
 pub use args::{OptionalAddress, TelemetryArgs};
 pub use liveness::{Liveness, Pings};
-pub use log::{LogError, LogFormat, start_logging};
+pub use log::{LOG_METRICS, Log, LogError, LogFormat, start_logging};
 pub use log_limit::LogLimit;
 pub use metrics::{Description, Metric, Metrics, Series, describe};
 pub use probe::{ADMIN_SOCKET, Endpoint, ProbeError, probe};

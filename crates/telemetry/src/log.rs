@@ -1,14 +1,17 @@
 //! The log of the process: one line for each event on standard error.
+//!
+//! A thread of its own writes the lines. So a container runtime that reads no logs stops no other thread.
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 
 use tracing::Subscriber;
+use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::LogLimit;
+use crate::{LogLimit, Metric, Metrics};
 
 /// The format of the log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -33,18 +36,52 @@ pub enum LogError {
 /// and its end. A user's filter for these crates overrides this one.
 const QUIET: &str = "kube_client=error,kube_runtime=error";
 
+/// Further lines are dropped. Chosen: a failover of 10,000 vips logs two lines for each. An empty place needs 32 bytes.
+const QUEUED_LINES: usize = 20_480;
+
+/// The metrics of the log.
+pub static LOG_METRICS: &[Metric<ErrorCounter>] = &[Metric::counter(
+    "ironlb_log_lines_dropped_total",
+    &[],
+    "Number of log lines dropped because the container runtime did not read them.",
+    |counter, series| series.add(&[], counter.dropped_lines()),
+)];
+
+/// The running log. Keep it until the process exits: dropping it writes the queued lines, and waits a second at most.
+#[derive(Debug)]
+#[must_use]
+pub struct Log {
+    pub limit: LogLimit,
+    dropped: ErrorCounter,
+    _writer: WorkerGuard,
+}
+
+impl Log {
+    /// Adds [`LOG_METRICS`].
+    pub fn add_metrics_to(&self, metrics: &mut Metrics) {
+        let dropped = self.dropped.clone();
+        metrics.add(LOG_METRICS, move || dropped.clone());
+    }
+}
+
 /// Starts the log of the process. `filter` is a level (`info`) or a list of levels by module (`info,ironlb_k8s=debug`).
 ///
 /// # Errors
 /// [`LogError`] if the filter is not valid or the log was started before.
-pub fn start_logging(format: LogFormat, filter: &str) -> Result<LogLimit, LogError> {
+pub fn start_logging(format: LogFormat, filter: &str) -> Result<Log, LogError> {
     let ansi = std::io::stderr().is_terminal();
     let limit = LogLimit::default();
-    let subscriber = subscriber(format, filter, limit.clone(), ansi, std::io::stderr)?;
+    let (queue, writer) = queue_for(std::io::stderr());
+    let dropped = queue.error_counter();
+    let subscriber = subscriber(format, filter, limit.clone(), ansi, queue)?;
     tracing::subscriber::set_global_default(subscriber).map_err(|_| LogError::Twice)?;
     // Some crates log through the crate `log`. A failure loses only their lines.
     let _ = tracing_log::LogTracer::init();
-    Ok(limit)
+    Ok(Log { limit, dropped, _writer: writer })
+}
+
+fn queue_for(output: impl Write + Send + 'static) -> (NonBlocking, WorkerGuard) {
+    NonBlockingBuilder::default().lossy(true).buffered_lines_limit(QUEUED_LINES).thread_name("log").finish(output)
 }
 
 fn subscriber<W>(
@@ -71,7 +108,6 @@ where
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
     use std::sync::{Arc, Mutex};
 
     use tracing::{debug, info, info_span};
@@ -152,6 +188,24 @@ mod tests {
         assert_eq!([r#"peer="loud" line="refresh" dropped=980"#, "dropped="].map(count), [1, 2]);
         refresh("loud");
         assert_eq!(count(r#"refresh peer="loud""#), 21);
+    }
+
+    #[test]
+    fn lines_are_dropped_and_counted_while_nobody_reads_them() {
+        let (reader, pipe) = std::io::pipe().expect("a pipe");
+        let (queue, writer) = queue_for(pipe);
+        let dropped = queue.error_counter();
+        let subscriber = subscriber(LogFormat::Text, "info", LogLimit::default(), false, queue);
+        tracing::subscriber::with_default(subscriber.expect("the filter is right"), || {
+            (0..2 * QUEUED_LINES).for_each(|_| info!("answering"));
+        });
+        assert!(dropped.dropped_lines() > 0);
+
+        let kept = 2 * QUEUED_LINES - dropped.dropped_lines();
+        let mut lines = std::io::BufRead::lines(std::io::BufReader::new(reader));
+        assert_eq!(lines.by_ref().take(kept).count(), kept);
+        drop(writer);
+        assert!(lines.next().is_none());
     }
 
     #[test]
