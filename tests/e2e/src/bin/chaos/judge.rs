@@ -171,6 +171,10 @@ fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowa
         {
             limit = Limit::Unseen;
         }
+        // A node needs two others to find that its link is lossy.
+        if fault.kind.action == Action::LoseFrames && any(&Action::stops_hellos) {
+            limit = Limit::Unseen;
+        }
         let after_end = fault.to + seconds(plan::AFTER_END);
         match limit {
             Limit::NoNode => allow(fault.from, after_end, Some("no node can serve"), false),
@@ -263,6 +267,9 @@ mod tests {
             (&["cordon"], 0..0, Some("False"), 1),
             (&["all-client-cables"], 10..115, Some("True"), 1),
             (&["all-client-cables"], 10..115, None, 0),
+            (&["client-nic-lossy"], 10..45, Some("True"), 0),
+            (&["client-nic-lossy"], 10..110, None, 1),
+            (&["client-nic-lossy", "power-cut"], 10..110, None, 0),
             (&["cluster-nic-mute"], 10..60, Some("True"), 0),
             (&["cluster-nic-mute"], 10..110, None, 1),
             (&["cluster-nic-mute", "api-down"], 10..110, Some("True"), 0),

@@ -13,6 +13,8 @@ pub(crate) enum Action {
     Mute(Nic),
     /// The switch drops the frames to the interface.
     Deafen(Nic),
+    /// The switch drops 40 % of the frames from and to the interface for the clients.
+    LoseFrames,
     BlockApiServer,
     KillApiServer,
     /// SIGSTOP to this subcommand of ironlb.
@@ -59,6 +61,8 @@ pub(crate) enum Limit {
 pub(crate) const NOTHING: Limit = Limit::Seconds(3);
 /// A few seconds, on a busy machine.
 const SOON: Limit = Limit::Seconds(15);
+/// A node hands over 30 s after its link has begun to lose frames.
+const HANDOVER: Limit = Limit::Seconds(40);
 /// The router must notice the fault: the hold time is 9 s, and BFD needs 7 s.
 const HOLD_TIME: Limit = Limit::Seconds(25);
 /// An owner gives up its addresses after 45 s without the API server. It must first notice that the connection is dead.
@@ -98,7 +102,7 @@ pub(crate) struct Kind {
 
 /// The faults and their limits. `docs/high-availability.md` has the times without the margin for a busy machine.
 #[rustfmt::skip]
-pub(crate) const KINDS: [Kind; 28] = {
+pub(crate) const KINDS: [Kind; 29] = {
     use {Action::*, Nic::*, Limit::*, Scope::*};
     const fn row(name: &'static str, action: Action, scope: Scope, limits: [Limit; 4]) -> Kind {
         Kind { name, action, scope, limits }
@@ -110,6 +114,7 @@ pub(crate) const KINDS: [Kind; 28] = {
         row("client-cable",       Unplug(Clients),     One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
         row("client-nic-mute",   Mute(Clients),       One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
         row("client-nic-deaf",   Deafen(Clients),     One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
+        row("client-nic-lossy",   LoseFrames,          One,    [HANDOVER, HANDOVER, Unseen,  Unseen]),
         row("cluster-cable",      Unplug(Cluster),     One,    [SOON,    NOTHING, SOON,      NOTHING]),
         row("cluster-nic-mute",  Mute(Cluster),       One,    [NO_API,  NOTHING, Unseen,    NOTHING]),
         row("cluster-nic-deaf",  Deafen(Cluster),     One,    [NO_API,  NOTHING, Unseen,    NOTHING]),
@@ -154,8 +159,15 @@ impl Action {
     /// True if a speaker may not avoid the pods of a dead node: it does not run, hears no other speaker, or has older
     /// objects than others.
     pub(crate) fn disturbs_pod_failover(self) -> bool {
-        let is_link = matches!(self, Self::Unplug(_) | Self::Mute(_) | Self::Deafen(_));
+        let is_link = matches!(self, Self::Unplug(_) | Self::Mute(_) | Self::Deafen(_) | Self::LoseFrames);
         is_link || matches!(self, Self::Stall("speaker") | Self::BlockApiServer)
+    }
+
+    /// True if other speakers no longer get the hellos of the node.
+    pub(crate) fn stops_hellos(self) -> bool {
+        use Nic::Clients;
+        let is_cut = matches!(self, Self::Unplug(Clients) | Self::Mute(Clients) | Self::Deafen(Clients));
+        is_cut || matches!(self, Self::Power | Self::Stall("speaker"))
     }
 
     /// True if open connections must survive.
@@ -208,7 +220,7 @@ pub(crate) fn round(random: &mut Rng, kinds: &[&'static Kind]) -> Vec<Fault> {
             node = 1 - other.node;
         }
         // A long fault outlasts every limit of the table. Short ones leave time for more rounds.
-        let is_slow = kind.action.cuts_api() || kind.limits.contains(&Limit::NoNode);
+        let is_slow = kind.action.cuts_api() || kind.limits.contains(&Limit::NoNode) || kind.limits.contains(&HANDOVER);
         let is_long = random.u8(..10) < if is_slow { 4 } else { 1 };
         let length = match kind.action {
             Action::Kill(_) | Action::Upgrade | Action::ReplaceClusterPod => 0,

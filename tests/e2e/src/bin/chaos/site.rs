@@ -248,6 +248,10 @@ pub(crate) async fn set(ns: &TestNamespace<'_>, action: Action, nodes: &[&Node],
         }
         Action::Mute(nic) => drop_frames(nic, &["iifname PORTS"]).await,
         Action::Deafen(nic) => drop_frames(nic, &["oifname PORTS"]).await,
+        Action::LoseFrames => {
+            let rules = ["iifname PORTS numgen random mod 100 < 40", "oifname PORTS numgen random mod 100 < 40"];
+            drop_frames(Nic::Clients, &rules).await
+        }
         Action::BlockApiServer => {
             drop_frames(Nic::Cluster, &["iifname PORTS tcp dport 6443", "oifname PORTS tcp sport 6443"]).await
         }
