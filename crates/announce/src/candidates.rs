@@ -6,7 +6,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Eip, EipName, IpFamily, Node, NodeKey, NodeName, Snapshot, SpeakerReport, Timestamp};
+use ironlb_model::{
+    Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeKey, NodeName, Snapshot, SpeakerReport, Timestamp,
+};
 
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::Faults;
@@ -76,6 +78,13 @@ pub(crate) struct Cordon {
     pub(crate) healthy: NodeSet,
 }
 
+/// The nodes by the quality of their links to one LAN.
+#[derive(Debug)]
+pub(crate) struct Links {
+    pub(crate) good: NodeSet,
+    pub(crate) not_lossy: NodeSet,
+}
+
 /// The nodes that can own vips: their speakers are alive, they have a Node object, and `--exclude-label=strict` does
 /// not exclude them.
 #[derive(Debug)]
@@ -111,6 +120,8 @@ pub(crate) struct Candidates<'a> {
     pub(crate) cordons: BTreeMap<IpFamily, Cordon>,
     /// For each Eip and family: the nodes whose forwarded packets do not arrive.
     pub(crate) blocked: BTreeMap<(&'a EipName, IpFamily), NodeSet>,
+    /// By the interface of this node. A LAN is missing if all its links are good.
+    pub(crate) links: BTreeMap<&'a InterfaceName, Links>,
     pub(crate) faults: Faults<'a>,
 }
 
@@ -138,6 +149,7 @@ impl<'a> Candidates<'a> {
             healthy: NodeSet::of(&nodes, Candidate::is_healthy),
             cordons: cordons(&nodes, view),
             blocked: blocked_nodes(snapshot, view, &indexes),
+            links: view.bad_links.iter().map(|(interface, bad)| (interface, links(&nodes, bad))).collect(),
             faults: Faults::new(nodes.iter().map(|one| one.name).collect(), view, memory, now),
             indexes,
             nodes,
@@ -242,6 +254,13 @@ fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Rc<[NodeSet]> {
         tiers.entry(key).or_insert_with(|| NodeSet::none(nodes.len())).insert(n);
     }
     tiers.into_values().collect()
+}
+
+fn links(nodes: &[Candidate<'_>], bad: &BTreeMap<NodeName, LinkQuality>) -> Links {
+    Links {
+        good: NodeSet::of(nodes, |one| !bad.contains_key(one.name)),
+        not_lossy: NodeSet::of(nodes, |one| bad.get(one.name) != Some(&LinkQuality::Lossy)),
+    }
 }
 
 fn cordons(nodes: &[Candidate<'_>], view: &LocalView) -> BTreeMap<IpFamily, Cordon> {

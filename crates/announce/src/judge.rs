@@ -15,7 +15,7 @@ use ironlb_model::{
     Announcement, Eip, Endpoints, InterfaceName, IpFamily, Node, Prefix, Snapshot, TrafficPolicy, is_subnet,
 };
 
-use crate::candidates::{Candidate, Candidates, Cordon, is_never_candidate};
+use crate::candidates::{Candidate, Candidates, Cordon, Links, is_never_candidate};
 use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
@@ -43,6 +43,8 @@ enum Rule {
     Drain,
     /// The node has no label that excludes it from load balancing. Only for `Memory::excluded_vips`.
     Label,
+    /// The node's link to the LAN of the vip loses no frames.
+    Link,
     /// The node is healthy. Only if the kubelet and the kube-proxy of the owner have stopped.
     Proxy,
     /// The node is healthy, and can forward the connections of a cordoned owner.
@@ -80,6 +82,7 @@ impl<'j> Judgment<'j> {
                 | Rule::Network
                 | Rule::Drain
                 | Rule::Label
+                | Rule::Link
                 | Rule::Proxy
                 | Rule::Cordon
                 | Rule::Contact => {
@@ -206,7 +209,7 @@ impl<'j> Judgment<'j> {
             Rule::Network => WithholdCause::NetworkUnavailable,
             Rule::Drain => WithholdCause::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
             // The node is only preferred less. The election gives the reason.
-            Rule::Label | Rule::Proxy | Rule::Cordon | Rule::Contact => return None,
+            Rule::Label | Rule::Link | Rule::Proxy | Rule::Cordon | Rule::Contact => return None,
         })
     }
 }
@@ -369,6 +372,19 @@ fn nodes_with_local_endpoint(candidates: &Candidates<'_>, endpoints: &Endpoints,
     nodes
 }
 
+/// First the nodes with a good link, then those that are not lossy. An owner gives way only if it is lossy, and only to
+/// a good link. So nothing moves if all nodes lose frames, although they find that at different times.
+fn link_preferences(links: &Links, owner: Option<usize>) -> [NodeSet; 2] {
+    let (mut best, mut better) = (links.good.clone(), links.not_lossy.clone());
+    if let Some(owner) = owner {
+        better.insert(owner);
+        if links.not_lossy.contains(owner) {
+            best.insert(owner);
+        }
+    }
+    [best, better]
+}
+
 pub(crate) fn selects(eip: &Eip, node: &Node) -> bool {
     eip.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
 }
@@ -507,6 +523,9 @@ impl<'a> EipRules<'a> {
         if candidates.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
         }
+        if let Some(links) = self.links_for(candidates, vip.address) {
+            rules.extend(link_preferences(links, owner).map(|nodes| (Rule::Link, Cow::Owned(nodes))));
+        }
 
         // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer
         // ready.
@@ -519,6 +538,15 @@ impl<'a> EipRules<'a> {
         if let Some(successors) = candidates.faults.successors(vip, &candidates.with_proxy) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
         }
+    }
+
+    /// The links to the LAN on which this node would answer for the vip. `None` if all are good.
+    fn links_for<'c>(&self, candidates: &'c Candidates<'_>, vip: IpAddr) -> Option<&'c Links> {
+        if candidates.links.is_empty() {
+            return None;
+        }
+        let nic = self.choice.interface_for(&self.own_nics, candidates.own_node()?, vip)?;
+        candidates.links.get(nic.name)
     }
 
     /// The nodes that may take the vip of a cordoned owner.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ironlb_model::{
-    BlockedPath, DefaultGateway, Health, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
+    BlockedPath, DefaultGateway, Health, InterfaceName, Interfaces, IpFamily, LinkQuality, MacAddr, NodeName, Prefix,
     RouterIdentity, Timestamp,
 };
 
@@ -65,6 +65,8 @@ pub struct LocalView {
     pub candidates: BTreeSet<NodeName>,
     /// The nodes whose link to the cluster has a fault, by their hellos. This node may be one of them.
     pub faults: BTreeMap<NodeName, Health>,
+    /// For each LAN of this node: the nodes whose links there are not good. This node may be one of them.
+    pub bad_links: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>>,
     /// Since when the objects of this speaker have been current. `None` if they are not.
     pub current_since: Option<Timestamp>,
     /// For each LAN of this node: the addresses that nodes have there, by their hellos. They show that two subnets are
@@ -108,6 +110,7 @@ impl LocalView {
             default_next_hops: BTreeSet::new(),
             candidates: BTreeSet::new(),
             faults: BTreeMap::new(),
+            bad_links: BTreeMap::new(),
             current_since: None,
             lans: Vec::new(),
             owners: BTreeMap::new(),

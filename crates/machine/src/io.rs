@@ -185,14 +185,25 @@ pub struct Report {
     pub members: BTreeSet<NodeName>,
     /// The Service of each listed vip of this node.
     pub services: BTreeMap<IpAddr, ServiceId>,
-    /// The interfaces on which no hello of the other speakers arrives, and since when.
-    pub missing_hellos: BTreeMap<InterfaceName, WallTime>,
+    /// The interfaces on which hellos of the other speakers do not arrive, and since when.
+    pub missing_hellos: BTreeMap<InterfaceName, (MissingHellos, WallTime)>,
+    /// The interfaces whose links keep losing frames.
+    pub lossy_links: BTreeSet<InterfaceName>,
     /// The interface with the node's InternalIP, while the node counts as without it: its state, and since when.
     pub cluster_link: Option<(InterfaceName, Carrier, WallTime)>,
     /// Set if the node is drained.
     pub drain: Option<Drain>,
     /// Set if the speaker uses or used the kept snapshot.
     pub staleness: Option<Staleness>,
+}
+
+/// Which hellos a LAN drops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MissingHellos {
+    /// All of them.
+    All,
+    /// Only those by unicast.
+    Unicast,
 }
 
 /// When a speaker used the kept snapshot.

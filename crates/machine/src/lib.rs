@@ -26,6 +26,6 @@ mod planned_moves;
 mod speaker;
 
 pub use hand_over::HandOver;
-pub use io::{Decision, Event, Input, LocalFacts, Output, Report, Staleness};
+pub use io::{Decision, Event, Input, LocalFacts, MissingHellos, Output, Report, Staleness};
 pub use pace::Pace;
 pub use speaker::{Speaker, pause_after};

@@ -18,7 +18,7 @@ use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
 use crate::conflicts::HeardConflicts;
 use crate::planned_moves::PlannedMoves;
-use crate::{Decision, Event, Input, LocalFacts, Output, Staleness};
+use crate::{Decision, Event, Input, LocalFacts, MissingHellos, Output, Staleness};
 
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user
 /// notices the delay.
@@ -95,7 +95,7 @@ pub struct Speaker {
     /// When each vip was defended.
     defended: BTreeMap<IpAddr, Timestamp>,
     /// Since when a LAN seems to drop hellos.
-    missing_hellos: BTreeMap<InterfaceName, Timestamp>,
+    missing_hellos: BTreeMap<InterfaceName, (MissingHellos, Timestamp)>,
 
     decide_at: Option<Timestamp>,
     /// No decision comes before this time.
@@ -326,7 +326,7 @@ impl Speaker {
     /// The times at which [`Speaker::update_timed_state`] or the report changes. Some may have passed.
     fn own_deadlines(&self) -> impl Iterator<Item = Timestamp> {
         let short_losses = self.down_since.values().map(|since| *since + self.config.timing.silence());
-        let reports = self.missing_hellos.values().map(|since| *since + report::MISSING_HELLOS_AFTER);
+        let reports = self.missing_hellos.values().map(|(kind, since)| *since + kind.reported_after());
         let start = (!self.has_listed).then(|| self.started + STALE_AFTER);
         let rules = if self.facts.rules_pending { self.rules_deadline } else { None };
         let behind = self.stale_since().map(|since| since + BEHIND_AFTER);

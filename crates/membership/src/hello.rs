@@ -3,14 +3,14 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use ironlb_model::{Carrier, Health, MacAddr, NodeName};
+use ironlb_model::{Carrier, Health, LinkQuality, MacAddr, NodeName};
 
 use crate::claims::{Claim, Epoch};
 use crate::keys::TRAILER;
 use crate::remark::{MAX_REMARKS, MemberId, Remark, RemarkKind};
 
 /// The first bytes of every hello. The last one is the format. It changes only if older speakers must ignore the hello.
-const MAGIC: [u8; 4] = *b"ilb\x03";
+const MAGIC: [u8; 4] = *b"ilb\x04";
 
 /// The longest hello with its MACs. An IPv6 packet may have 1,280 bytes on every LAN (RFC 8200 section 5). The rest is
 /// for headers.
@@ -22,6 +22,11 @@ const HEARS: u8 = 1 << 2;
 const CARRIER_LOST: u8 = 1 << 3;
 const CARRIER_RECOVERS: u8 = 1 << 4;
 const REQUEST: u8 = 1 << 5;
+
+// The second byte of flags.
+const BROADCAST: u8 = 1;
+const LINK_DOUBTFUL: u8 = 1 << 1;
+const LINK_LOSSY: u8 = 1 << 2;
 
 const IPV4: u8 = 4;
 const IPV6: u8 = 6;
@@ -69,6 +74,10 @@ pub struct Hello {
     pub state: State,
     /// True if each receiver must reply with all its claims.
     pub is_request: bool,
+    /// True if this hello is also sent by broadcast. Any other hello shows that unicast passes.
+    pub is_broadcast: bool,
+    /// The sender's link to this LAN.
+    pub link: LinkQuality,
     /// The sender's link to the cluster. The message has whole seconds.
     pub health: Health,
     /// The longest time until the next fast hello. The message has whole milliseconds.
@@ -111,7 +120,7 @@ pub(crate) fn room_for_claims(node: &NodeName) -> usize {
 }
 
 /// The bytes of a hello without the name of the node, the claims and the remarks.
-const HEADER: usize = 4 + 1 + 1 + 2 + 4 + 8 + 8 + 8 + 4 + 2 + 2 + 6 + 4 + 16 + 1 + 2 + 2 + 1;
+const HEADER: usize = 4 + 2 + 1 + 2 + 4 + 8 + 8 + 8 + 4 + 2 + 2 + 6 + 4 + 16 + 1 + 2 + 2 + 1;
 
 const REMARK_LENGTH: usize = 1 + 8 + 4 + 6 + 8;
 
@@ -145,12 +154,18 @@ impl Hello {
             Carrier::Lost => CARRIER_LOST,
         };
         let request = if self.is_request { REQUEST } else { 0 };
+        let broadcast = if self.is_broadcast { BROADCAST } else { 0 };
+        let link = match self.link {
+            LinkQuality::Good => 0,
+            LinkQuality::Doubtful => LINK_DOUBTFUL,
+            LinkQuality::Lossy => LINK_LOSSY,
+        };
         let interval = u16::try_from(self.interval.as_millis()).unwrap_or(u16::MAX);
         let name = self.node.as_str().as_bytes();
 
         let mut bytes = Vec::with_capacity(MAX_LENGTH);
         bytes.extend(MAGIC);
-        bytes.extend([flags | carrier | request, self.multiplier]);
+        bytes.extend([flags | carrier | request, broadcast | link, self.multiplier]);
         bytes.extend(interval.to_be_bytes());
         bytes.extend(self.interface.to_be_bytes());
         bytes.extend(self.incarnation.to_be_bytes());
@@ -199,7 +214,7 @@ impl Hello {
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let mut bytes = Bytes(bytes.strip_prefix(&MAGIC)?);
-        let [flags, multiplier] = bytes.take()?;
+        let [flags, more_flags, multiplier] = bytes.take()?;
         let state = match flags {
             flags if flags & LEAVING != 0 => State::Leaving,
             flags if flags & READY == 0 => State::Starting,
@@ -210,6 +225,11 @@ impl Hello {
             flags if flags & CARRIER_LOST != 0 => Carrier::Lost,
             flags if flags & CARRIER_RECOVERS != 0 => Carrier::Recovering,
             _ => Carrier::Up,
+        };
+        let link = match more_flags {
+            flags if flags & LINK_LOSSY != 0 => LinkQuality::Lossy,
+            flags if flags & LINK_DOUBTFUL != 0 => LinkQuality::Doubtful,
+            _ => LinkQuality::Good,
         };
 
         let interval = Duration::from_millis(u16::from_be_bytes(bytes.take()?).into());
@@ -241,6 +261,8 @@ impl Hello {
             news,
             state,
             is_request: flags & REQUEST != 0,
+            is_broadcast: more_flags & BROADCAST != 0,
+            link,
             health: Health { carrier, stale_for },
             interval,
             multiplier,
@@ -319,6 +341,8 @@ mod tests {
                 news: 8,
                 state: State::Ready,
                 is_request: false,
+                is_broadcast: false,
+                link: LinkQuality::Good,
                 health: Health::default(),
                 interval: Duration::from_millis(100),
                 multiplier: 3,
@@ -335,6 +359,8 @@ mod tests {
         let member = MemberId::new(&"abc".into(), 3);
         Hello {
             is_request: true,
+            is_broadcast: true,
+            link: LinkQuality::Lossy,
             health: Health { carrier: Carrier::Lost, stale_for: Duration::from_secs(258) },
             part: Part { generation: 1, index: 0, count: 1, claims },
             remarks: vec![Remark { kind: RemarkKind::Missing, member, mac: MacAddr([4; 6]), sequence: 6 }],
@@ -349,8 +375,8 @@ mod tests {
     #[test]
     fn bytes_are_as_documented() {
         let claim = Claim { epoch: Epoch(5), is_offered: true };
-        let mut expected = b"ilb\x03".to_vec();
-        expected.extend([0b10_1101, 3, 0, 100]);
+        let mut expected = b"ilb\x04".to_vec();
+        expected.extend([0b10_1101, 0b101, 3, 0, 100]);
         expected.extend([0, 0, 0, 2]);
         expected.extend([0, 0, 0, 0, 0, 0, 0, 7]);
         expected.extend([0, 0, 0, 0, 0, 0, 0, 9]);

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Candidacy, MacAddr, NodeName, Timestamp, compare_preference};
+use ironlb_model::{Candidacy, LinkQuality, MacAddr, NodeName, Timestamp, compare_preference};
 
 use crate::claimer::Claimer;
 use crate::claims::{Claim, Epoch};
@@ -14,6 +14,7 @@ use crate::hello::State;
 use crate::io::{Config, Election, Expected, Link, Output};
 use crate::members::Members;
 use crate::notice::Notice;
+use crate::own_link::OwnLink;
 use crate::owners::Owners;
 use crate::prober::{Prober, Purpose};
 use crate::remark::MemberId;
@@ -36,6 +37,7 @@ pub struct Lan {
     owners: Owners,
     claimer: Claimer,
     self_test: SelfTest,
+    own_link: OwnLink,
     sender: Sender,
     requests: Requests,
     prober: Prober,
@@ -67,6 +69,7 @@ impl Lan {
             owners: Owners::new(config.node),
             claimer: Claimer::default(),
             self_test: SelfTest::default(),
+            own_link: OwnLink::default(),
             sender,
             requests: Requests::default(),
             prober: Prober::default(),
@@ -179,6 +182,7 @@ impl Lan {
         self.hear_any(now);
         self.prober.hear(address, host, is_node);
         self.members.hear_host(address);
+        self.own_link.hear(address, host);
         self.run_due_steps();
     }
 
@@ -296,6 +300,18 @@ impl Lan {
         &self.self_test.faults
     }
 
+    /// What the hellos of this node say about its link.
+    #[must_use]
+    pub fn link_quality(&self) -> LinkQuality {
+        self.own_link.quality(&self.members)
+    }
+
+    /// True if the link of this node keeps losing frames, even if the node does not hand over for that reason.
+    #[must_use]
+    pub fn is_link_lossy(&self) -> bool {
+        self.own_link.is_lossy()
+    }
+
     /// True if this speaker leaves the LAN and needs no further hello.
     ///
     /// It has no claim, and the link is down or the last hello said that it leaves.
@@ -343,6 +359,7 @@ impl Lan {
             self.owners.change(self.owners.own().map(|vip| (vip, None)).collect(), &mut self.outputs);
         }
         if self.link.is_up && !self.has_backlog {
+            self.test_own_link();
             self.review_members();
             self.owners.yield_after_wait(&self.members, &mut self.outputs);
             self.claim_free_vips();
@@ -364,7 +381,9 @@ impl Lan {
     fn time_to_next_step(&self) -> Duration {
         let awake = self.members.awake();
         let mut sleep = self.hello_due().since(self.now);
-        for deadline in self.members.deadline().into_iter().chain(self.prober.deadline()) {
+        for deadline in
+            self.members.deadline().into_iter().chain(self.prober.deadline()).chain(self.own_link.deadline(awake))
+        {
             sleep = sleep.min(deadline.saturating_sub(awake));
         }
 
@@ -373,8 +392,16 @@ impl Lan {
         if is_listening || is_waiting || self.leaves_at.is_some() { sleep.min(TICK) } else { sleep }
     }
 
+    fn test_own_link(&mut self) {
+        let has_changed = self.own_link.run(&self.members, self.link.gateways.first().copied(), &mut self.prober);
+        if has_changed {
+            self.outputs.push_back(Output::Changed);
+        }
+    }
+
     fn review_members(&mut self) {
-        let review = self.members.review(&self.link.gateways, &mut self.prober);
+        let is_link_proven = self.own_link.is_proven(self.members.awake());
+        let review = self.members.review(&self.link.gateways, is_link_proven, &mut self.prober);
         self.sender.hurry(review.urgency);
         let has_changed = review.has_changed || !review.gone.is_empty();
         for (id, notice) in review.gone {
@@ -446,7 +473,11 @@ impl Lan {
         }
 
         if !self.members.is_any_incomplete() && !self.requests.delays_claims(self.members.awake()) {
+            let before = self.owners.own.generation();
             self.claimer.claim(self.now, &self.members, &mut self.owners, &mut self.prober, &mut self.outputs);
+            if self.owners.own.generation() != before && self.members.has_bad_link() {
+                self.own_link.note_inherited_vips(self.members.awake());
+            }
         }
     }
 
@@ -464,8 +495,9 @@ impl Lan {
     fn run_self_test(&mut self) {
         let is_owner_running =
             self.members.tested().is_some_and(|owner| owner.is_heard_for(SHORTEST_WAIT, self.members.awake()));
-        // An owner that pauses during its test answers later, and the probes of a silent node are more urgent.
-        if !is_owner_running || self.prober.has_probed_kernels() {
+        // An owner that pauses during its test answers later, and the probes of a silent node or of the own link are
+        // more urgent.
+        if !is_owner_running || self.prober.has_probed_kernels() || self.own_link.is_testing(self.members.awake()) {
             self.prober.retain(Purpose::Test, |_| false);
             return;
         }

@@ -13,6 +13,7 @@
 //! | `conflicts.rs` | when a host outside the cluster has given up a new vip |
 //! | `polled.rs` | on a LAN without hellos, whether the owner of a vip still answers |
 //! | `self_test.rs` | whether exactly one host answers for each vip of another node |
+//! | `own_link.rs` | whether the link of this node loses frames |
 //! | `owners.rs` | which node owns each vip, and when this node yields |
 //! | `requests.rs` | when a single speaker gets a request or a reply |
 //! | `members.rs` | which other speakers are alive |
@@ -50,6 +51,7 @@ mod liveness;
 mod member;
 mod members;
 mod notice;
+mod own_link;
 mod owners;
 mod polled;
 mod prober;

@@ -21,13 +21,17 @@ const CONTRADICTION_LASTS: Duration = Duration::from_millis(2500);
 /// Chosen: longer than a starved witness needs to repeat its report.
 const REPORT_LASTS: Duration = Duration::from_secs(3);
 
-/// The limits of the back-off after a false report. Chosen: the longest one outlasts the period of the broadcasts, so
-/// the reports end even if no unicast passes.
+/// The limits of the back-off after a false report. It grows only while no unicast hello arrives. Chosen: the longest
+/// one outlasts the period of the broadcasts, so the reports end.
 const SHORTEST_BACKOFF: Duration = Duration::from_secs(1);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(6);
 
 /// The back-off ends when the hellos have been on time for this long. Chosen: a bad link loses some in this time.
 const BACKOFF_ENDS_AFTER: Duration = Duration::from_secs(10);
+
+/// After this silence, a single witness with a proven link no longer doubts itself. Chosen: a path that loses half of
+/// its frames seldom loses eleven hellos in a row.
+const PROVEN_WITNESS_WAITS: Duration = Duration::from_secs(1);
 
 /// What this node knows about its own reliability as a single witness.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +40,8 @@ pub(crate) struct Confidence {
     pub(crate) expects_witness: bool,
     /// True if this node has recently lost frames of a living node.
     pub(crate) loses_frames: bool,
+    /// True if probes show that its own link has not caused that.
+    pub(crate) is_link_proven: bool,
     /// True if the last remarks about this node say that its hellos arrive.
     pub(crate) is_heard: bool,
 }
@@ -86,6 +92,11 @@ impl Liveness {
 
         *self = Self { timing, own_timing, hello_at: now, resumed_at, backoff, watch, ..Self::default() };
         self.hear_sign_of_life(now);
+    }
+
+    /// The last hello came by unicast.
+    pub(crate) fn hear_unicast(&mut self) {
+        self.backoff = self.backoff.min(SHORTEST_BACKOFF);
     }
 
     pub(crate) fn hear_sign_of_life(&mut self, now: Duration) {
@@ -152,7 +163,8 @@ impl Liveness {
         let is_contradicted = self.sign_of_life_at > reported_at && now < self.sign_of_life_at + CONTRADICTION_LASTS;
         // Other nodes send no fast hellos to a node that they do not hear. Only their broadcasts show that they live.
         let waits_for_broadcast = !confidence.is_heard && now < self.sign_of_life_at + OVERDUE;
-        if is_contradicted || waits_for_broadcast || confidence.loses_frames {
+        let is_cleared = confidence.is_link_proven && now >= self.hello_at + PROVEN_WITNESS_WAITS;
+        if is_contradicted || waits_for_broadcast || (confidence.loses_frames && !is_cleared) {
             return false;
         }
         let wait = if confidence.expects_witness { SECOND_WITNESS_WITHIN } else { OBJECTION_TIME };
@@ -266,7 +278,8 @@ mod tests {
         confidence: Confidence,
     }
 
-    const SURE: Confidence = Confidence { expects_witness: false, loses_frames: false, is_heard: true };
+    const SURE: Confidence =
+        Confidence { expects_witness: false, loses_frames: false, is_link_proven: false, is_heard: true };
     const TWO_NODES: Case = Case {
         host_heard_from: Some(0),
         kernel_answers_at: None,
@@ -322,7 +335,13 @@ mod tests {
             ("the third node says nothing", THREE_NODES, Some(1260), 3),
             ("the third node hears it", Case { heard_by_other_at: Some(1000), ..THREE_NODES }, Some(3500), 3),
             ("this node loses frames", lossy, None, 3),
-            ("the same with two witnesses", Case { second_report_at: Some(260), ..lossy }, Some(300), 3),
+            (
+                "its link is proven",
+                Case { confidence: Confidence { is_link_proven: true, ..lossy.confidence }, ..lossy },
+                Some(1000),
+                3,
+            ),
+            ("a lossy node and two witnesses", Case { second_report_at: Some(260), ..lossy }, Some(300), 3),
             ("no node hears this one", unheard, Some(11_000), 3),
         ] {
             assert_eq!(run(case), (dead_at, probes), "{name}");

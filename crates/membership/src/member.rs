@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Health, MacAddr, NodeName};
+use ironlb_model::{Health, LinkQuality, MacAddr, NodeName};
 
 use crate::hello::{Hello, State, health_level};
 use crate::liveness::Liveness;
 use crate::prober::{KernelTarget, Prober};
 use crate::remark::{MemberId, Remark, RemarkKind};
 use crate::table::ReceivedTable;
-use crate::timing::{FIRST_PARTS_WITHIN, PARTS_WITHIN, Timing};
+use crate::timing::{FIRST_PARTS_WITHIN, OVERDUE, PARTS_WITHIN, Timing};
 
 /// The limits of the pause after a request because of an old hello. It doubles while no reply comes. Chosen: a replay
 /// causes few frames, and a false sequence number has no effect after 30 s.
@@ -49,7 +49,10 @@ pub(crate) struct Member {
     next_challenge_at: Duration,
     challenge_pause: Duration,
     health: Health,
+    pub(crate) link: LinkQuality,
     hears: bool,
+    /// Since when it says that it watches this node, and all its hellos are broadcasts.
+    only_broadcasts_since: Option<Duration>,
     pub(crate) table: ReceivedTable,
     /// Since when parts of a changed table are missing.
     incomplete_since: Option<Duration>,
@@ -68,7 +71,7 @@ pub(crate) enum Heard {
     Old,
     /// The speaker is alive. Its claims are the same.
     Alive,
-    /// Its claims are the same, and its [`Health`] is not.
+    /// Its claims are the same, and its [`Health`] or [`LinkQuality`] is not.
     Health,
     /// Its claims changed, or it came back, or it left.
     Change,
@@ -90,7 +93,9 @@ impl Member {
             next_challenge_at: Duration::ZERO,
             challenge_pause: SHORTEST_CHALLENGE_PAUSE,
             health: Health::default(),
+            link: LinkQuality::Good,
             hears: true,
+            only_broadcasts_since: None,
             table: ReceivedTable::default(),
             incomplete_since: None,
             liveness: Liveness::default(),
@@ -151,15 +156,24 @@ impl Member {
         let hears = hello.state == State::Ready;
         let has_restarted = self.incarnation != hello.incarnation;
         let has_other_state = has_restarted || self.is_gone || self.hears != hears;
-        let has_other_health = health_level(self.health) != health_level(hello.health);
+        let has_other_health = health_level(self.health) != health_level(hello.health) || self.link != hello.link;
 
         self.incarnation = hello.incarnation;
         self.is_gone = false;
         self.has_left = false;
         self.hears = hears;
         self.health = hello.health;
+        self.link = hello.link;
         let timing = Timing { interval: hello.interval, multiplier: hello.multiplier }.within_limits();
         self.liveness.hear_hello(receiver.awake, timing, receiver.timing);
+        if !hello.is_broadcast {
+            self.liveness.hear_unicast();
+        }
+
+        // A watcher sends fast hellos by unicast. A speaker that does not hear this node sends none.
+        let is_watcher = hello.remarks_about(receiver.id).any(|remark| remark.kind.is_from_watcher());
+        let since = self.only_broadcasts_since.unwrap_or(receiver.awake);
+        self.only_broadcasts_since = (hello.is_broadcast && is_watcher).then_some(since);
 
         if has_restarted {
             self.table = ReceivedTable::default();
@@ -211,6 +225,11 @@ impl Member {
     /// True if its hellos have arrived without a pause for this long.
     pub(crate) fn is_heard_for(&self, time: Duration, awake: Duration) -> bool {
         !self.is_silent(awake) && awake >= self.liveness.resumed_at + time
+    }
+
+    /// True if its broadcasts arrive, and its fast hellos do not.
+    pub(crate) fn lacks_unicast(&self) -> bool {
+        !self.is_gone && self.only_broadcasts_since.is_some_and(|since| self.liveness.hello_at >= since + OVERDUE)
     }
 
     /// True if the node can own vips.

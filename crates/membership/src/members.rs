@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Health, LostHellos, MacAddr, NodeName};
+use ironlb_model::{Health, LinkQuality, LostHellos, MacAddr, NodeName};
 
 use crate::circle::{AllMembers, Circle};
 use crate::claims::{Claim, Epoch};
@@ -151,7 +151,8 @@ impl Members {
         if heard == Heard::Change {
             self.next_choice_at = self.awake;
         }
-        if before.had_lost_frames {
+        // A node that knows of its bad link explains the loss.
+        if before.had_lost_frames && hello.link == LinkQuality::Good {
             self.loses_frames_until = self.awake + LOSS_COUNTS_FOR;
         }
         (heard, self.update_circle(id, hello, before))
@@ -252,7 +253,8 @@ impl Members {
     /// A host has answered for this address.
     pub(crate) fn hear_host(&mut self, address: IpAddr) {
         for member in self.all.values_mut().filter(|member| member.addresses.contains(&address)) {
-            member.liveness.has_kernel = true;
+            // Only late and dead nodes are probed. An earlier frame may be the last one before a death.
+            member.liveness.has_kernel |= member.is_silent(self.awake);
         }
     }
 
@@ -274,9 +276,9 @@ impl Members {
     }
 
     /// Probes late speakers, finds dead ones, and chooses the speakers to watch.
-    pub(crate) fn review(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> Review {
+    pub(crate) fn review(&mut self, gateways: &BTreeSet<IpAddr>, is_link_proven: bool, prober: &mut Prober) -> Review {
         let has_new_report = self.probe_watched(gateways, prober);
-        let gone = self.find_gone();
+        let gone = self.find_gone(is_link_proven);
 
         let mut has_new_receiver = std::mem::take(&mut self.has_new_watcher);
         if has_new_report || !gone.is_empty() || self.awake >= self.next_choice_at {
@@ -317,10 +319,10 @@ impl Members {
         has_new_report
     }
 
-    fn find_gone(&mut self) -> Vec<(MemberId, Notice)> {
+    fn find_gone(&mut self, is_link_proven: bool) -> Vec<(MemberId, Notice)> {
         let mut gone = Vec::new();
         for id in std::mem::take(&mut self.suspects) {
-            let confidence = self.confidence_about(id);
+            let confidence = self.confidence_about(id, is_link_proven);
             let Some(member) = self.all.get_mut(&id).filter(|member| !member.is_gone) else { continue };
             member.liveness.count_witnesses(self.awake);
 
@@ -337,10 +339,11 @@ impl Members {
         gone
     }
 
-    fn confidence_about(&self, suspect: MemberId) -> Confidence {
+    fn confidence_about(&self, suspect: MemberId, is_link_proven: bool) -> Confidence {
         Confidence {
             expects_witness: self.all.values().any(|member| member.is_ready() && member.id.node != suspect.node),
             loses_frames: self.awake < self.loses_frames_until,
+            is_link_proven,
             is_heard: self.own_last_heard > self.own_last_reported,
         }
     }
@@ -384,6 +387,23 @@ impl Members {
     /// The addresses of some nodes that should answer a probe.
     pub(crate) fn expected_addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.expected_alive().filter_map(|other| other.address).take(PROBED_NODES)
+    }
+
+    /// Two watched nodes, for the test of this node's link.
+    pub(crate) fn nodes_to_probe(&self) -> Option<[(IpAddr, MacAddr); 2]> {
+        let mut nodes = self.watched().filter(|member| !member.is_gone && !member.addresses.is_empty());
+        let first = nodes.next()?;
+        let second = nodes.find(|member| member.node != first.node)?;
+        Some([(*first.addresses.first()?, first.mac), (*second.addresses.first()?, second.mac)])
+    }
+
+    pub(crate) fn is_watched_with_good_link(&self, id: MemberId) -> bool {
+        self.watched().any(|member| member.id == id && member.link == LinkQuality::Good)
+    }
+
+    /// True if frames were lost recently, and only one other node is alive.
+    pub(crate) fn is_single_witness_in_doubt(&self) -> bool {
+        self.awake < self.loses_frames_until && self.watched().next().is_some() && self.nodes_to_probe().is_none()
     }
 
     /// True if the remark shows a hello that this node has missed, and that may have unknown claims.
@@ -460,6 +480,30 @@ impl Members {
         }
         let mut known = self.expected_alive().filter_map(|other| self.last_interface_of(&other.node)).peekable();
         known.peek().is_none() || known.any(|member| member.liveness.has_kernel)
+    }
+
+    /// True if the LAN passes the broadcast hellos of some speaker, and drops its unicast hellos.
+    #[must_use]
+    pub fn are_unicast_hellos_dropped(&self) -> bool {
+        self.watched().any(Member::lacks_unicast)
+    }
+
+    /// The nodes that can own vips, and whose links are not good.
+    pub fn bad_links(&self) -> impl Iterator<Item = (&NodeName, LinkQuality)> {
+        let bad = self.all.values().filter(|member| member.is_ready() && member.link != LinkQuality::Good);
+        bad.map(|member| (&member.node, member.link))
+    }
+
+    /// True if most other nodes have a bad link, and at least three. The fault is then in the LAN, and a few links look
+    /// good only by chance.
+    pub(crate) fn are_most_links_bad(&self) -> bool {
+        let bad = self.bad_links().count();
+        bad >= 3 && 2 * bad > self.ready().count()
+    }
+
+    /// True if the link of another node is not good, or was not before its death.
+    pub(crate) fn has_bad_link(&self) -> bool {
+        self.all.values().any(|member| member.link != LinkQuality::Good)
     }
 
     /// The interface of `node` that was heard last. Another one may not exist any more.
@@ -622,7 +666,7 @@ mod tests {
             members.advance_time(Duration::from_millis(20));
             prober.set_time(members.awake());
             prober.hear_any();
-            members.review(&BTreeSet::new(), &mut prober);
+            members.review(&BTreeSet::new(), false, &mut prober);
         }
         hear(&mut members, "n6", 1, part(0, 1));
         assert_eq!(members.valid_claims().count(), 100);

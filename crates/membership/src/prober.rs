@@ -308,6 +308,11 @@ impl Prober {
         self.hosts_probed_at = self.now;
     }
 
+    /// Sends one probe. The caller counts the answer.
+    pub(crate) fn probe_once(&mut self, address: IpAddr, to: MacAddr) {
+        self.outgoing.entry(address).or_insert(to);
+    }
+
     fn probe_node(&mut self, target: KernelTarget<'_>) {
         self.outgoing.extend(target.addresses.iter().map(|address| (*address, target.mac)));
     }

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use ironlb_model::{Health, MacAddr, SplitMix64, Timestamp};
+use ironlb_model::{Health, LinkQuality, MacAddr, SplitMix64, Timestamp};
 
 use crate::hello::{HealthLevel, Hello, Part, State, health_level};
 use crate::io::{Config, Link};
@@ -47,6 +47,7 @@ struct Published {
     state: State,
     generation: u32,
     health: HealthLevel,
+    quality: LinkQuality,
     interface: u32,
     mac: Option<MacAddr>,
     ipv4: Option<Ipv4Addr>,
@@ -67,6 +68,8 @@ pub(crate) struct Delivery {
 pub(crate) struct Content {
     pub(crate) state: State,
     pub(crate) is_request: bool,
+    pub(crate) is_broadcast: bool,
+    pub(crate) quality: LinkQuality,
     pub(crate) part: Part,
     pub(crate) remarks: Vec<Remark>,
 }
@@ -114,10 +117,17 @@ impl Sender {
     }
 
     /// Makes the next hello news if these values have changed. `generation` is that of the own table.
-    pub(crate) fn find_news(&mut self, now: Timestamp, state: State, generation: u32, link: &Link) {
+    pub(crate) fn find_news(
+        &mut self,
+        now: Timestamp,
+        state: State,
+        generation: u32,
+        link: &Link,
+        quality: LinkQuality,
+    ) {
         let Link { index, mac, ipv4, ipv6, .. } = *link;
         let health = health_level(health(now, link));
-        let current = Published { state, generation, health, interface: index, mac, ipv4, ipv6 };
+        let current = Published { state, generation, health, quality, interface: index, mac, ipv4, ipv6 };
         if self.published.replace(current) != Some(current) {
             self.hurry(Urgency::News);
         }
@@ -195,6 +205,8 @@ impl Sender {
             news: self.news_sequence,
             state: content.state,
             is_request: content.is_request,
+            is_broadcast: content.is_broadcast,
+            link: content.quality,
             health: health(now, link),
             interval: self.config.timing.interval,
             multiplier: self.config.timing.multiplier,

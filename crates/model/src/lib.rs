@@ -64,7 +64,7 @@ pub use mac::MacAddr;
 pub use names::{EipName, InterfaceName, NamespaceName, NodeName, ServiceId};
 pub use node::{DrainCause, Namespace, Node};
 pub use other_load_balancer::{OtherLoadBalancer, Product};
-pub use owner::{Candidacy, Carrier, Health, LostHellos};
+pub use owner::{Candidacy, Carrier, Health, LinkQuality, LostHellos};
 pub use patch::{
     Change, ConditionWrite, EipPatch, EipStatusText, ObjectPatch, ServicePatch, ShownNodes, TimedCondition,
     WriteOutcome,

@@ -38,6 +38,18 @@ pub enum Carrier {
     Lost,
 }
 
+/// What a speaker says in its hellos about its own link to one LAN. The first value is best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum LinkQuality {
+    /// No probe has shown a loss.
+    #[default]
+    Good,
+    /// The link has recently lost frames. The node keeps its vips, and gets others only if no link is good.
+    Doubtful,
+    /// The link keeps losing frames. The node also hands over its vips, if some link is good.
+    Lossy,
+}
+
 /// The hellos of another node have stopped on one LAN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LostHellos {

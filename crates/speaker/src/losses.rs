@@ -5,12 +5,30 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_model::{NodeName, Timestamp};
+use ironlb_model::{InterfaceName, NodeName, Timestamp};
 
 /// A node counts as unstable after this many losses within [`WINDOW`]. Chosen: no machine fails and starts again so
 /// often.
 const LOSSES: usize = 3;
 const WINDOW: Duration = Duration::from_mins(5);
+
+/// What this speaker knows about a link that drops frames.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Instability {
+    /// Probes have shown that these links of this node do.
+    OwnLinks(BTreeSet<InterfaceName>),
+    /// This speaker loses these nodes again and again. The bad link may be on either side.
+    Nodes(BTreeSet<NodeName>),
+}
+
+impl Instability {
+    pub(crate) fn of(own_links: BTreeSet<InterfaceName>, nodes: BTreeSet<NodeName>) -> Option<Self> {
+        if !own_links.is_empty() {
+            return Some(Self::OwnLinks(own_links));
+        }
+        (!nodes.is_empty()).then_some(Self::Nodes(nodes))
+    }
+}
 
 /// The times of the last losses of each node, the oldest first.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use ironlb_api::{
     SpeakerSession, SpeakerSessionFamily, SpeakerStatus, UnusableGateway, VipConflict, WithheldVip,
 };
 use ironlb_k8s::poll::hello_key::NoKey;
-use ironlb_machine::{Report, Staleness};
+use ironlb_machine::{MissingHellos, Report, Staleness};
 use ironlb_model::well_known::condition::READY;
 use ironlb_model::{
     Carrier, EipName, InterfaceName, LanReport, MacAddr, NodeName, Outage, Reason, ReportedConflict, SpeakerReport,
@@ -17,6 +17,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::bgp::BgpFacts;
 use crate::kernel_answers::KernelAnswers;
+use crate::losses::Instability;
 use crate::return_path::UnusableGateways;
 use crate::rules::MissingRules;
 
@@ -28,8 +29,7 @@ pub(crate) struct SpeakerFacts {
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
     pub(crate) return_path: crate::return_path::Warning,
     pub(crate) unusable_gateways: UnusableGateways,
-    /// Set while this speaker loses other nodes again and again.
-    pub(crate) unstable: Option<(BTreeSet<NodeName>, WallTime)>,
+    pub(crate) unstable: Option<(Instability, WallTime)>,
     /// Set if this speaker never had a key, with the time of its start.
     pub(crate) missing_key: Option<(NoKey, WallTime)>,
     pub(crate) missing_rules: Option<(MissingRules, WallTime)>,
@@ -250,23 +250,38 @@ fn unusable_gateway((messages, since): &(BTreeMap<EipName, String>, WallTime)) -
     Some(problem(Reason::GatewayUnusable, format!("Eip {eip}, {message}"), since))
 }
 
-fn missing_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Condition> {
-    let since = missing.values().min()?;
-    let interfaces: Vec<&str> = missing.keys().map(InterfaceName::as_str).collect();
-    let message = format!(
-        "no hellos from other speakers arrive on {}, although other nodes are on this LAN; until hellos arrive, a \
-         failover takes up to 3 s, plus 0.5 s for each node on the LAN; configure the switch to allow unicast and \
-         broadcast traffic to UDP port 1021",
-        interfaces.join(", ")
-    );
+/// Names the interfaces that have the same problem as the first one.
+fn missing_hellos(missing: &BTreeMap<InterfaceName, (MissingHellos, WallTime)>) -> Option<Condition> {
+    let (kind, since) = missing.values().min_by_key(|(_, since)| since)?;
+    let interfaces = missing.iter().filter(|(_, (own, _))| own == kind).map(|(name, _)| name.as_str());
+    let interfaces = interfaces.collect::<Vec<_>>().join(", ");
+    let message = match kind {
+        MissingHellos::All => format!(
+            "no hellos from other speakers arrive on {interfaces}, although they run and their nodes are on this LAN; \
+             until hellos arrive, a failover takes up to 3 s, plus 0.5 s for each node on the LAN; configure the \
+             switch to allow unicast and broadcast traffic to UDP port 1021"
+        ),
+        MissingHellos::Unicast => format!(
+            "hellos from another speaker arrive on {interfaces} by broadcast, but not by unicast, so a failover takes \
+             up to 12 s; allow unicast traffic to UDP port 1021, and connect no node through a wireless bridge that \
+             translates MAC addresses"
+        ),
+    };
     Some(problem(Reason::MissingHellos, message, since))
 }
 
-fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition {
-    let message = format!(
-        "hellos from {} were interrupted at least three times in five minutes, so clients may lose packets",
-        first_names(nodes.iter())
-    );
+fn unstable_hellos((cause, since): &(Instability, WallTime)) -> Condition {
+    let message = match cause {
+        Instability::OwnLinks(interfaces) => format!(
+            "this node's link on {} loses frames, so nodes with a good link take over its Layer 2 addresses there; the \
+             addresses stay if no such node can serve them, or if the losses began when they arrived, as in a flood",
+            interfaces.iter().map(InterfaceName::as_str).collect::<Vec<_>>().join(", ")
+        ),
+        Instability::Nodes(nodes) => format!(
+            "hellos from {} were interrupted at least three times in five minutes, so clients may lose packets",
+            first_names(nodes.iter())
+        ),
+    };
     problem(Reason::UnstableHellos, message, since)
 }
 

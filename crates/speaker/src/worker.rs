@@ -1,7 +1,6 @@
 //! The slow work of the speaker, outside the thread of the hellos: it makes snapshots, looks up routes, exports the
 //! routes of each BGP session, and builds and writes statuses and files.
 
-use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -22,7 +21,7 @@ use crate::kept_snapshot::KeptSnapshot;
 use crate::kernel_answers::{self, KernelAnswers};
 use crate::kernel_routes::{Aggregates, Routes};
 use crate::kube_proxy::KubeProxy;
-use crate::losses::Losses;
+use crate::losses::{Instability, Losses};
 use crate::metrics::SpeakerMetrics;
 use crate::return_path;
 use crate::rules::NodeRules;
@@ -71,8 +70,8 @@ struct Worker {
     return_path: return_path::Warning,
     unusable_gateways: return_path::UnusableGateways,
     losses: Losses,
-    /// Set while this speaker loses other nodes again and again, with the time of the discovery.
-    unstable: Option<(BTreeSet<NodeName>, WallTime)>,
+    /// With the time of the discovery.
+    unstable: Option<(Instability, WallTime)>,
 }
 
 /// Runs until the loop of the machine has ended.
@@ -226,6 +225,7 @@ impl Worker {
         self.decision = Some(decision);
         self.choose_aggregates();
         self.check_kernel_answers();
+        self.check_losses();
         self.write();
     }
 
@@ -271,9 +271,19 @@ impl Worker {
     fn check_losses(&mut self) -> bool {
         let before = self.unstable.take();
         let nodes = self.losses.refresh_unstable(clock::now());
+        let own_links = self.decision.as_ref().map(|decision| decision.report.lossy_links.clone()).unwrap_or_default();
         let since = before.as_ref().map_or_else(clock::wall_time, |(_, since)| *since);
-        self.unstable = (!nodes.is_empty()).then_some((nodes, since));
-        self.unstable != before
+        self.unstable = Instability::of(own_links, nodes).map(|cause| (cause, since));
+        if self.unstable == before {
+            return false;
+        }
+
+        if let Some((Instability::OwnLinks(interfaces), _)) = &self.unstable {
+            for interface in interfaces {
+                warn!({ fields::IFACE } = %interface, "this node's link loses frames; preferring nodes with a good link");
+            }
+        }
+        true
     }
 
     fn read_kernel_paths(&self) -> impl Future<Output = KernelPaths> + use<> {

@@ -175,6 +175,7 @@ impl Speaker {
 
         let exists = |vip: IpAddr| decided.layer2.contains_key(&vip) || decided.withheld.contains_key(&vip);
         let lan_count = self.lans.len();
+        let draining = self.draining_lans(decided);
         for (interface, lan) in &mut self.lans {
             let mut candidacies = claimable.remove(interface).unwrap_or_default();
             // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the
@@ -187,13 +188,27 @@ impl Speaker {
                 new: decided.new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect(),
                 candidacies,
                 in_conflict: decided.in_conflict.get(interface).cloned().unwrap_or_default(),
-                is_needed: decided.interfaces.contains(interface),
+                is_needed: decided.interfaces.contains(interface) || draining.contains(interface),
                 lans: lan_count,
             };
             lan.elect(self.now, election, exists);
         }
 
         self.defended.retain(|vip, _| exists(*vip));
+    }
+
+    /// The LANs that no Eip needs any more, but on which this node may still have connections. Without its hellos, the
+    /// other nodes of their rings would probe it twice a second.
+    fn draining_lans(&self, decided: &Announcements) -> BTreeSet<InterfaceName> {
+        let has_subnet = |name: &InterfaceName, vip: &IpAddr| {
+            self.interfaces.by_name.get(name).is_some_and(|own| own.prefixes.iter().any(|prefix| prefix.contains(vip)))
+        };
+        // A vip outside all subnets may have been on any LAN.
+        let may_have = |name, vip| has_subnet(name, vip) || !self.lans.keys().any(|other| has_subnet(other, vip));
+
+        let unused = self.lans.keys().filter(|name| !decided.interfaces.contains(*name));
+        let given_away = decided.report.recently_owned.iter().filter(|vip| !decided.layer2.contains_key(vip));
+        unused.filter(|name| given_away.clone().any(|vip| may_have(name, vip))).cloned().collect()
     }
 
     /// True if this node may keep or take a vip for which it is a candidate.

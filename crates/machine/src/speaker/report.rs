@@ -10,10 +10,19 @@ use ironlb_model::{
 };
 
 use super::{Life, Speaker};
-use crate::Report;
+use crate::{MissingHellos, Report};
 
-/// Hellos that are missing for a shorter time are not reported. Chosen: longer than a speaker needs for its restart.
-pub(super) const MISSING_HELLOS_AFTER: Duration = Duration::from_secs(10);
+impl MissingHellos {
+    /// Hellos that are missing for a shorter time are not reported.
+    pub(super) fn reported_after(self) -> Duration {
+        match self {
+            // A dead speaker on a living node looks the same, until its report expires after at most 40 s.
+            Self::All => Duration::from_secs(45),
+            // Membership has already waited for several broadcasts.
+            Self::Unicast => Duration::ZERO,
+        }
+    }
+}
 
 /// The owned vips that fit into the report. New vips come first, because a vip stays new until the controller finds it
 /// in a report.
@@ -64,6 +73,12 @@ impl Speaker {
             members,
             services,
             missing_hellos: self.long_missing_hellos(),
+            lossy_links: self
+                .lans
+                .iter()
+                .filter(|(_, lan)| lan.is_link_lossy())
+                .map(|(name, _)| name.clone())
+                .collect(),
             cluster_link: self.lost_cluster_link(),
             drain: drain(snapshot, &self.config.node, decided),
             staleness: self.staleness,
@@ -113,11 +128,11 @@ impl Speaker {
         macs
     }
 
-    fn long_missing_hellos(&self) -> BTreeMap<InterfaceName, WallTime> {
+    fn long_missing_hellos(&self) -> BTreeMap<InterfaceName, (MissingHellos, WallTime)> {
         let mut missing = BTreeMap::new();
-        for (name, &since) in &self.missing_hellos {
-            if since + MISSING_HELLOS_AFTER <= self.now {
-                missing.insert(name.clone(), self.wall_time(since));
+        for (name, &(kind, since)) in &self.missing_hellos {
+            if since + kind.reported_after() <= self.now {
+                missing.insert(name.clone(), (kind, self.wall_time(since)));
             }
         }
         missing
@@ -132,18 +147,21 @@ impl Speaker {
         Some((link.interface.clone()?, link.carrier, self.wall_time(link.since)))
     }
 
-    /// Finds the LANs on which no hello arrives, although the report of another speaker says that it sends hellos
-    /// there.
+    /// Finds the LANs that drop hellos. If none arrives, the report of another speaker must say that it sends them.
     pub(super) fn find_missing_hellos(&mut self) {
         let mut missing = BTreeMap::new();
         for (name, lan) in &self.lans {
-            if lan.members().are_hellos_dropped()
-                && let Some(snapshot) = &self.snapshot
-                && self.has_sender_on(name, snapshot)
+            let kind = if lan.members().are_unicast_hellos_dropped() {
+                MissingHellos::Unicast
+            } else if lan.members().are_hellos_dropped()
+                && self.snapshot.as_ref().is_some_and(|snapshot| self.has_sender_on(name, snapshot))
             {
-                let since = self.missing_hellos.get(name).copied().unwrap_or(self.now);
-                missing.insert(name.clone(), since);
-            }
+                MissingHellos::All
+            } else {
+                continue;
+            };
+            let known = self.missing_hellos.get(name).filter(|(known, _)| *known == kind);
+            missing.insert(name.clone(), known.copied().unwrap_or((kind, self.now)));
         }
 
         if self.missing_hellos != missing {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ironlb_announce::{LocalView, LostNodes};
 use ironlb_membership::{Expected, Lan};
 use ironlb_model::{
-    Health, InterfaceName, Interfaces, NodeName, Prefix, Snapshot, SpeakerReport, is_same_lan, subnets,
+    Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix, Snapshot, SpeakerReport, is_same_lan, subnets,
 };
 
 use super::Speaker;
@@ -33,6 +33,7 @@ impl Speaker {
             default_next_hops: self.facts.default_next_hops.clone(),
             candidates: self.candidates(snapshot),
             faults: self.unhealthy_nodes(),
+            bad_links: self.bad_links(),
             current_since: self.current_since,
             lans: self.lans.values().map(|lan| lan.addresses().collect()).collect(),
             owners: self.owners(),
@@ -75,6 +76,18 @@ impl Speaker {
             .filter(|(_, health)| *health != Health::default())
             .map(|(node, health)| (node.clone(), health))
             .collect()
+    }
+
+    fn bad_links(&self) -> BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> {
+        let mut by_lan: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> = BTreeMap::new();
+        for (interface, lan) in &self.lans {
+            for (node, quality) in lan.members().bad_links().chain([(&self.config.node, lan.link_quality())]) {
+                if quality != LinkQuality::Good {
+                    by_lan.entry(interface.clone()).or_default().insert(node.clone(), quality);
+                }
+            }
+        }
+        by_lan
     }
 
     /// The other nodes whose speakers are ready on a LAN of this node. A node may appear for each LAN.

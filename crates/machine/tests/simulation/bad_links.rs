@@ -39,7 +39,10 @@ pub(crate) fn of_another_node(seed: u64, bug: Bug) -> Verdict {
         0 => cluster.network.mute(0, true),
         1 => cluster.network.deafen(0, true),
         2 => cluster.network.cut(other, 0, true),
-        _ => cluster.network.bad_link = Some((0, cluster.random.one_of(&[200, 500, 700, 900]))),
+        _ => {
+            let loss = cluster.random.one_of(&[200, 500, 700, 900]);
+            cluster.fault(Fault::Loss(0, CLUSTER, loss));
+        }
     }
     cluster.log.push(format!("{:?}", cluster.network));
     cluster.run(40_000);
@@ -198,7 +201,7 @@ fn only_a_link_with_much_loss_is_reported() {
     for (per_mille, is_reported) in [(20, false), (300, true), (600, true)] {
         for nodes in [3, 10] {
             let mut cluster = started_with(nodes, 6, 1, Bug::None);
-            cluster.network.bad_link = Some((0, per_mille));
+            cluster.fault(Fault::Loss(0, CLUSTER, per_mille));
             cluster.run(300_000);
 
             let found = &cluster.watcher.interruptions;

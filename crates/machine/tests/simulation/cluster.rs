@@ -219,6 +219,8 @@ pub(crate) struct Cluster {
     pub(crate) recorded: Option<Vec<Vec<u8>>>,
     /// The nodes that have said in a hello that they leave.
     pub(crate) left: BTreeSet<u32>,
+    /// The nodes that have offered a vip.
+    pub(crate) offered: BTreeSet<u32>,
     pub(crate) log: Vec<String>,
 }
 
@@ -293,6 +295,7 @@ impl Cluster {
             conflict_probes: Vec::new(),
             recorded: None,
             left: BTreeSet::new(),
+            offered: BTreeSet::new(),
             log: Vec::new(),
         };
         for n in cluster.all() {

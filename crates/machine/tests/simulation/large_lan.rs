@@ -46,9 +46,9 @@ fn frames_in_a_minute(cluster: &mut Cluster) -> usize {
 }
 
 #[test]
-fn three_nodes_at_rest_send_less_than_two_frames_a_second() {
+fn three_nodes_at_rest_send_about_one_frame_a_second() {
     let mut cluster = at_rest(3, 10, 1);
-    assert!(frames_in_a_minute(&mut cluster) <= 120);
+    assert!(frames_in_a_minute(&mut cluster) <= 70);
 
     // Without the API server, the dead nodes still count as ready.
     cluster.fault(Fault::ControlPlane(false));
@@ -69,7 +69,7 @@ fn a_hundred_nodes_are_quiet_and_survive_the_death_of_a_rack() {
     (40..60).for_each(|node| cluster.fault(Fault::Power(node, false)));
     cluster.run(6000);
     print_costs(&cluster, "a rack dies");
-    judge(&mut cluster, 5000.0, FIRST_HELLO).unwrap();
+    judge(&mut cluster, 1800.0, FIRST_HELLO).unwrap();
 
     // The worst rack has 20 nodes that follow each other in the circle.
     measure(&mut cluster);
@@ -83,12 +83,12 @@ fn a_hundred_nodes_are_quiet_and_survive_the_death_of_a_rack() {
 
 #[test]
 fn a_few_survivors_take_all_vips() {
-    for survivors in [1, 3] {
+    for (survivors, limit) in [(1, 15_000.0), (3, 7000.0)] {
         let mut cluster = at_rest(20, 40, 1);
         (survivors..20).for_each(|node| cluster.fault(Fault::Power(node, false)));
         cluster.run(16_000);
         print_costs(&cluster, &format!("{survivors} survive"));
-        judge(&mut cluster, 15_000.0, FIRST_HELLO).unwrap();
+        judge(&mut cluster, limit, FIRST_HELLO).unwrap();
     }
 }
 

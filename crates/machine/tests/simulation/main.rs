@@ -13,6 +13,7 @@ mod connections;
 mod hostile;
 mod keys;
 mod large_lan;
+mod lossy_links;
 mod network;
 mod promise;
 mod random;
@@ -83,6 +84,7 @@ fn started_with(nodes: u32, vips: u32, seed: u64, bug: Bug) -> Cluster {
 fn measure(cluster: &mut Cluster) {
     cluster.watcher = Default::default();
     cluster.traffic = Default::default();
+    cluster.offered.clear();
 }
 
 fn has_one_owner_each(cluster: &Cluster) -> bool {
@@ -378,7 +380,7 @@ fn power_cut_among_starved(seed: u64, bug: Bug) -> Verdict {
     // Too short for a failover.
     cluster.all().for_each(|node| cluster.fault(Fault::Starve(node, false)));
     cluster.run(10);
-    judge(&mut cluster, 20_000.0, WIRE)?;
+    judge(&mut cluster, 7_500.0, WIRE)?;
     only_its_vips_moved(&cluster, &before, node)
 }
 
@@ -555,7 +557,13 @@ fn config() -> ProptestConfig {
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 38] = [
+const SCENARIOS: [(&str, Scenario); 44] = [
+    ("lossy owner", lossy_links::lossy_owner),
+    ("death beside a lossy node", lossy_links::death_beside_a_lossy_node),
+    ("all links lossy", lossy_links::all_links_lossy),
+    ("flood follows a vip", lossy_links::flood_follows_a_vip),
+    ("loose cable", lossy_links::loose_cable),
+    ("frame before a death", lossy_links::frame_before_a_death),
     ("bad link of another node", bad_links::of_another_node),
     ("start without replies", bad_links::start_without_replies),
     ("deaf owner returns", bad_links::deaf_owner_returns),

@@ -1,6 +1,6 @@
 //! The LAN of the simulation: frames between nodes, kernels that answer ARP, a gateway, and cables that are cut.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The host that is no node.
 pub(crate) const GATEWAY: u32 = u32::MAX;
@@ -20,8 +20,10 @@ pub(crate) struct Network {
     pub(crate) drops_answers_of: Option<u32>,
     /// One of a thousand frames is lost.
     pub(crate) loss: u64,
-    /// The same for the link of one node.
-    pub(crate) bad_link: Option<(u32, u64)>,
+    /// The same for the links of single nodes: for the frames that they send, and for those that they receive.
+    bad_links: BTreeMap<u32, (u64, u64)>,
+    /// Only unicast hellos do not pass.
+    pub(crate) drops_unicast_hellos: bool,
     /// Unicast hellos and probes do not pass.
     pub(crate) drops_unicast: bool,
     /// Even and odd nodes have their own switch. Each switch passes this many broadcasts a second to the other.
@@ -44,9 +46,26 @@ impl Network {
         move |to| crosses || to % 2 == from % 2
     }
 
-    /// How many of a thousand frames between these hosts the bad link loses.
+    /// The link of this node loses this many of a thousand frames that the node sends, and that it receives.
+    pub(crate) fn set_loss(&mut self, node: u32, sent: u64, received: u64) {
+        self.bad_links.insert(node, (sent, received));
+        self.bad_links.retain(|_, losses| *losses != (0, 0));
+    }
+
+    pub(crate) fn is_lossy(&self, node: u32) -> bool {
+        self.bad_links.contains_key(&node)
+    }
+
+    /// True if some or all frames to or from this node get lost.
+    pub(crate) fn loses_frames_of(&self, node: u32) -> bool {
+        self.is_lossy(node) || self.is_off(node) || self.has_cut(node)
+    }
+
+    /// How many of a thousand frames between these hosts their links lose.
     pub(crate) fn link_loss(&self, from: u32, to: u32) -> u64 {
-        self.bad_link.filter(|(node, _)| *node == from || *node == to).map_or(0, |(_, loss)| loss)
+        let sent = self.bad_links.get(&from).map_or(0, |(sent, _)| *sent);
+        let received = self.bad_links.get(&to).map_or(0, |(_, received)| *received);
+        1000 - (1000 - sent) * (1000 - received) / 1000
     }
 
     /// True if frames between this node and one other host do not pass.

@@ -10,6 +10,10 @@ use crate::site;
 
 /// The times of the table, in milliseconds, with room for a second fault.
 const AT_ONCE: u64 = 6_000;
+/// A single witness that is not heard waits for 11 s.
+const UNHEARD: u64 = 12_000;
+/// An owner finds that its link is lossy.
+const LOSSY: u64 = 30_000;
 /// A speaker notices that it has no API server, or a node waits before it claims a withdrawn vip.
 const NOTICED: u64 = 25_000;
 /// An upgrade with a router that does not answer.
@@ -29,8 +33,11 @@ pub(crate) struct Past {
     pub(crate) had_old_objects: bool,
     /// The API server was down.
     pub(crate) had_api_outage: bool,
-    /// Only for 12 s: a node could not send. As a single witness, it waits for the broadcasts of the others.
-    pub(crate) had_mute_node: bool,
+    /// For each LAN, only for 12 s: a node could not send. As a single witness, it waits for the broadcasts of the
+    /// others.
+    pub(crate) had_mute_node: [bool; 2],
+    /// For three minutes: the number of nodes whose links have lost frames.
+    pub(crate) bad_links: usize,
 }
 
 pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
@@ -39,7 +46,7 @@ pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
         for eip in cluster.site.eips.values().filter(|eip| eip.spans(*vip)) {
             found.extend(eip.in_bgp().then(|| routed(cluster, *vip)));
             if eip.in_layer2() {
-                found.extend([answered(cluster, *vip, past), single(cluster, *vip)]);
+                found.extend([answered(cluster, *vip, past), single(cluster, *vip), on_good_link(cluster, *vip, past)]);
             }
         }
         let found = found.into_iter().chain([reported(cluster, *vip)]).flatten();
@@ -98,7 +105,7 @@ fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
             && object.ready
             && object.drain.is_none()
             && !object.cordoned;
-    let is_connected = |lan| cluster.connects(lan, node, GATEWAY) && !cluster.lan(lan).has_cut(node);
+    let is_connected = |lan| cluster.connects(lan, node, GATEWAY) && !cluster.lan(lan).loses_frames_of(node);
     has_objects && has_speaker(cluster, node) && is_connected(lan) && is_connected(CLUSTER)
 }
 
@@ -134,8 +141,10 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
         let has_old_objects = cluster.all().any(is_behind);
         let limit = if has_old_objects {
             CUT_OFF
-        } else if past.had_old_objects || past.had_mute_node {
+        } else if past.had_old_objects {
             NOTICED
+        } else if past.had_mute_node[lan] || cluster.all().any(|node| cluster.lan(lan).is_lossy(node)) {
+            UNHEARD
         } else {
             AT_ONCE
         };
@@ -154,6 +163,15 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     };
     let mut failing = owners.into_iter().filter(|node| !serves(cluster, *node, vip));
     failing.find_map(|node| Some((format!("n{node} answers and does not serve"), limit(node)?)))
+}
+
+/// Layer 2: the only node with a lossy link does not answer, if it has two other nodes to probe.
+fn on_good_link(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
+    let lan = lan_of(vip);
+    let owner = cluster.answering(lan, vip).find(|node| cluster.lan(lan).is_lossy(*node))?;
+    let healthy = cluster.all().filter(|node| is_healthy(cluster, *node, lan)).count();
+    let can_judge = past.bad_links == 1 && healthy >= 2 && has_speaker(cluster, owner) && !past.had_old_objects;
+    (can_judge && is_servable(cluster, vip, |_| lan, false)).then(|| (format!("n{owner} is lossy and answers"), LOSSY))
 }
 
 /// Layer 2: no two owners between which frames pass, and none on the other LAN.

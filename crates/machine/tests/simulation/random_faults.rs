@@ -26,11 +26,11 @@ const QUIET: u64 = 180_000;
 /// The time between two checks, in milliseconds.
 const STEP: u64 = 250;
 
-/// Two to four nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
+/// Two to ten nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
 /// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too.
 fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut random = Random(SplitMix64::new(seed));
-    let mut site = site::site(random.one_of(&[2, 3, 3, 4]), 0);
+    let mut site = site::site(random.one_of(&[2, 2, 3, 3, 3, 4, 7, 10]), 0);
     let eip = |name, prefix, announcement| Eip {
         announcement,
         bgp_enabled: seed.is_multiple_of(3).then_some(true),
@@ -123,6 +123,7 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
         18 if has_api_server => Some((Fault::MovePods(vip, pods(cluster)), None)),
         19 if has_api_server => Some((Fault::Allocate(vip, policy, pods(cluster)), None)),
         20 => pair(&|is_starved| Fault::Starve(node, is_starved), true),
+        21 => Some((Fault::Loss(node, lan, cluster.random.one_of(&[300, 500, 800])), Some(Fault::Loss(node, lan, 0)))),
         _ => None,
     }
 }
@@ -136,8 +137,10 @@ struct Run {
     /// The last times at which a speaker had old objects, and at which the API server was down.
     old_objects_at: Option<u64>,
     outage_at: Option<u64>,
-    /// The last repair of a port that could only receive, or of a one-way cut.
-    unmuted_at: Option<u64>,
+    /// For each LAN: the last repair of a port that could only receive, of a one-way cut, or of a lossy link.
+    unmuted_at: [Option<u64>; 2],
+    /// The last time at which the link of each node lost some or all frames and kept its carrier.
+    lost_frames_at: BTreeMap<u32, u64>,
 }
 
 impl Run {
@@ -152,11 +155,14 @@ impl Run {
             let is_stuck = cluster.processes.iter().any(|process| process.is_running && !process.works());
             self.old_objects_at = (is_stuck || cluster.all().any(is_behind)).then_some(now).or(self.old_objects_at);
             self.outage_at = (!cluster.has_api_server).then_some(now).or(self.outage_at);
+            let loses_frames = |node: &u32| [CLUSTER, FRONT].iter().any(|lan| cluster.lan(*lan).loses_frames_of(*node));
+            self.lost_frames_at.extend(cluster.all().filter(loses_frames).map(|node| (node, now)));
             let is_recent = |at: Option<u64>| at.is_some_and(|at| now - at < 60_000);
             let past = Past {
                 had_old_objects: is_recent(self.old_objects_at),
                 had_api_outage: is_recent(self.outage_at),
-                had_mute_node: self.unmuted_at.is_some_and(|at| now - at < 12_000),
+                had_mute_node: self.unmuted_at.map(|at| at.is_some_and(|at| now - at < 12_000)),
+                bad_links: self.lost_frames_at.values().filter(|at| now - **at < QUIET).count(),
             };
             let before = std::mem::take(&mut self.open);
             for (what, limit) in breaches(cluster, past) {
@@ -172,16 +178,19 @@ impl Run {
 
     fn inject(&mut self, fault: Fault) {
         // Speakers learn of a change at different times.
-        if matches!(fault, Fault::Allocate(..) | Fault::MovePods(..)) {
+        let is_change = matches!(fault, Fault::Allocate(..) | Fault::MovePods(..));
+        // The wait after a withdrawal counts only the time in which a speaker runs.
+        let resumes_wait = matches!(fault, Fault::Starve(_, false)) && self.old_objects_at.is_some();
+        if is_change || resumes_wait {
             self.old_objects_at = Some(self.cluster.millis());
         }
-        let unmutes = match fault {
-            Fault::Port { node, lan, sends, .. } => sends && self.cluster.lan(lan).only_receives(node),
-            Fault::Path(.., passes) => passes,
-            _ => false,
+        let unmuted = match fault {
+            Fault::Port { node, lan, sends: true, .. } if self.cluster.lan(lan).only_receives(node) => Some(lan),
+            Fault::Path(lan, _, _, true) | Fault::Loss(_, lan, 0) => Some(lan),
+            _ => None,
         };
-        if unmutes {
-            self.unmuted_at = Some(self.cluster.millis());
+        if let Some(lan) = unmuted {
+            self.unmuted_at[lan] = Some(self.cluster.millis());
         }
         self.cluster.fault(fault);
         self.open.clear();
@@ -198,6 +207,11 @@ impl Run {
                     self.inject(Fault::Start(node));
                 }
             }
+            // A speaker that returns before its death is noticed seems to have withdrawn its vips. No machine boots so fast.
+            boot @ Fault::Power(_, true) => {
+                self.cluster.run(500);
+                self.inject(boot);
+            }
             repair => self.inject(repair),
         }
     }
@@ -206,7 +220,7 @@ impl Run {
         self.wait(4000, true)?;
         // A run with few kinds of faults combines these kinds more often.
         let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
-        let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 20)).collect();
+        let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 21)).collect();
         let mut left = FAULTS;
         while left > 0 || !self.repairs.is_empty() {
             // A rule that waits for an event, or counts from the last decision, fails only after a long time without
@@ -243,7 +257,8 @@ pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
         open: BTreeMap::new(),
         old_objects_at: None,
         outage_at: None,
-        unmuted_at: None,
+        unmuted_at: [None; 2],
+        lost_frames_at: BTreeMap::new(),
     };
     run.run().map_err(|breach| {
         let fronts: Vec<bool> = run.cluster.nodes.iter().map(|node| node.has_front).collect();

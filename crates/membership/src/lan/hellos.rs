@@ -1,6 +1,6 @@
 //! How a [`Lan`] reads and sends hellos.
 
-use ironlb_model::{MacAddr, Timestamp};
+use ironlb_model::{LinkQuality, MacAddr, Timestamp};
 
 use super::Lan;
 use crate::hello::{Hello, State};
@@ -16,6 +16,8 @@ impl Lan {
         self.hear_any(now);
         let id = hello.sender();
         let sender = Remark { kind: RemarkKind::Addressed, member: id, mac: hello.mac, sequence: hello.sequence };
+        let was_late = self.members.get(id).is_some_and(|member| member.liveness.is_late(self.members.awake()));
+        let has_turned_bad = hello.link != LinkQuality::Good && self.members.is_watched_with_good_link(id);
         let (heard, notice) = self.members.hear(id, hello, self.sender.sequence);
         self.outputs.extend(notice.map(Output::Notice));
 
@@ -23,6 +25,13 @@ impl Lan {
             Heard::Nothing => {}
             Heard::Old => self.requests.request(sender),
             Heard::Alive | Heard::Health | Heard::Change => {
+                let mut own_remarks = hello.remarks_about(self.members.own_id());
+                if was_late || own_remarks.any(|remark| matches!(remark.kind, RemarkKind::Late | RemarkKind::Missing)) {
+                    self.own_link.note_late_hellos(id, self.members.awake());
+                }
+                if has_turned_bad {
+                    self.own_link.note_bad_link(self.members.awake());
+                }
                 self.read_claims(hello, heard);
                 self.read_remarks(id, hello);
                 self.follow_up(sender, hello);
@@ -111,7 +120,8 @@ impl Lan {
     /// Sends the hellos that are due.
     pub(super) fn send_hellos(&mut self) {
         let state = self.state();
-        self.sender.find_news(self.now, state, self.owners.own.generation(), &self.link);
+        let quality = self.link_quality();
+        self.sender.find_news(self.now, state, self.owners.own.generation(), &self.link, quality);
         if self.now >= self.hello_due() {
             self.send_regular_hello(state);
         }
@@ -120,7 +130,8 @@ impl Lan {
         self.requests.repeat(awake);
         while let Some(Unicast { to, is_request, part, .. }) = self.requests.take_unicast(awake) {
             let remarks = std::iter::once(to).chain(self.members.remarks()).take(MAX_REMARKS).collect();
-            let content = Content { state, is_request, part: self.owners.own.part(part), remarks };
+            let content =
+                Content { state, is_request, is_broadcast: false, quality, part: self.owners.own.part(part), remarks };
             let hello = self.sender.hello(self.now, &self.link, content);
             self.outputs.push_back(Output::Hello(hello, vec![to.mac]));
         }
@@ -142,7 +153,14 @@ impl Lan {
         }
 
         let remarks = self.members.remarks().take(MAX_REMARKS).collect();
-        let content = Content { state, is_request: delivery.is_request, part: self.owners.own.next_part(), remarks };
+        let content = Content {
+            state,
+            is_request: delivery.is_request,
+            is_broadcast: delivery.to_all,
+            quality: self.link_quality(),
+            part: self.owners.own.next_part(),
+            remarks,
+        };
         let hello = self.sender.hello(self.now, &self.link, content);
         self.outputs.push_back(Output::Hello(hello, receivers));
     }

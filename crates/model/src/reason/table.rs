@@ -191,12 +191,12 @@ reasons! {
         MissingHellos: Error, "Hellos (heartbeats) from other speakers are not arriving, so failover is slow.",
             "Allow unicast and broadcast traffic to UDP port 1021 between the nodes.", "high-availability.md";
         SpeakerNotHeard: Warning, "A speaker does not receive hellos from all speakers in its subnet.",
-            "If these nodes are on one LAN, check their links, and allow unicast and broadcast traffic to UDP port \
-             1021.";
+            "Check that the speakers on these nodes run. If they do, and the nodes are on one LAN, check their links, \
+             and allow unicast and broadcast traffic to UDP port 1021.";
         UnstableHellos: Error, "Speakers keep losing contact with each other, probably because a link drops frames.",
-            "Find the node that all reports have in common. Annotate it with `ironlb.io/drain=true`, and check its \
-             cable, interface and switch port. If there is no such node, check that the LAN passes unicast frames \
-             between the nodes.";
+            "Find the node that reports its own link, or that all reports have in common. Check its cable, interface \
+             and switch port, and whether a flood fills the link. If it keeps its addresses, annotate it with \
+             `ironlb.io/drain=true`. If there is no such node, check the switch.";
         MissingHelloKey: Error, "The speaker has no key for its hellos, so Layer 2 failover is slow.",
             "Check the logs of the controller, which creates the Secret `ironlb-hello-key`. Delete this Secret if it \
              is invalid.",

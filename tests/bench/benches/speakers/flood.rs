@@ -85,6 +85,8 @@ fn hellos(node: &str, mac: MacAddr, keys: &Keys) -> Result<Vec<Vec<u8>>> {
             sequence: (now() + boot_time()).as_nanos() + u64::from(number),
             news: 0,
             state: State::Ready,
+            is_broadcast: true,
+            link: Default::default(),
             is_request: false,
             mac,
             remarks: Vec::new(),

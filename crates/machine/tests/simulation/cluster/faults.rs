@@ -37,6 +37,8 @@ pub(crate) enum Fault {
         sends: bool,
         receives: bool,
     },
+    /// The link of a node loses this many of a thousand frames, in each direction.
+    Loss(u32, Lan, u64),
     Drain(u32, bool),
     Cordon(u32, bool),
     /// Each pod of the node is deleted.
@@ -182,6 +184,7 @@ impl Cluster {
                 self.lan_mut(lan).mute(node, !sends);
                 self.lan_mut(lan).deafen(node, !receives);
             }
+            Fault::Loss(node, lan, loss) => self.lan_mut(lan).set_loss(node, loss, loss),
             Fault::Drain(node, is_drained) => self.edit(300, |site| {
                 site::edit_node(site, node, |node| node.drain = is_drained.then_some(DrainCause::Annotation));
             }),

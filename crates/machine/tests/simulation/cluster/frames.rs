@@ -109,7 +109,8 @@ impl Cluster {
         let millis = self.millis();
         let receiver = self.all().find(|node| self.mac(*node, lan) == to);
         // A switch forgets a MAC address as soon as its port is down.
-        let reaches_all = receiver.is_none_or(|node| self.node(node).is_off || self.node(node).is_unplugged[lan]);
+        let reaches_all =
+            to != OUTSIDER && receiver.is_none_or(|node| self.node(node).is_off || self.node(node).is_unplugged[lan]);
         self.traffic.0.push(Frame { millis, from, kind, reaches_all });
 
         let mut hosts = Vec::new();
@@ -117,7 +118,7 @@ impl Cluster {
             let reaches = self.lan_mut(lan).broadcast(from, millis);
             hosts.extend(self.all().chain([GATEWAY]).filter(|host| reaches(*host)));
         } else if !self.lan(lan).drops_unicast {
-            hosts.extend(receiver);
+            hosts.extend(if to == OUTSIDER { Some(GATEWAY) } else { receiver });
         }
         hosts.retain(|host| self.passes(lan, from, *host) && !self.is_lost(self.lan(lan).link_loss(from, *host)));
         hosts
@@ -129,12 +130,15 @@ impl Cluster {
 
     pub(super) fn send_hello(&mut self, from: u32, lan: Lan, payload: &[u8], receivers: &[MacAddr]) {
         self.recorded.iter_mut().for_each(|recorded| recorded.push(payload.to_vec()));
-        self.left.extend((Hello::parse(payload).unwrap().state == State::Leaving).then_some(from));
+        let hello = Hello::parse(payload).unwrap();
+        self.left.extend((hello.state == State::Leaving).then_some(from));
+        self.offered.extend(hello.part.claims.iter().any(|(_, claim)| claim.is_offered).then_some(from));
         for to in receivers {
             let hosts = self.transmit(from, lan, *to, Kind::Hello);
+            let is_dropped = self.lan(lan).lacks_hellos || (self.lan(lan).drops_unicast_hellos && to.is_unicast());
             for pid in 0..self.processes.len() {
                 let process = &self.processes[pid];
-                if hosts.binary_search(&process.node).is_ok() && process.is_running && !self.lan(lan).lacks_hellos {
+                if hosts.binary_search(&process.node).is_ok() && process.is_running && !is_dropped {
                     self.receive(pid, lan, Message::Hello(lan, payload.to_vec()));
                 }
             }
@@ -204,6 +208,15 @@ impl Cluster {
         for pid in 0..self.processes.len() {
             if reaches(self.processes[pid].node) {
                 self.tell(pid, 1, Message::Hello(CLUSTER, payload.to_vec()));
+            }
+        }
+    }
+
+    /// The kernel of a node sends an ARP request to all hosts.
+    pub(crate) fn kernel_asks(&mut self, node: u32) {
+        for pid in 0..self.processes.len() {
+            if self.processes[pid].node != node {
+                self.tell(pid, 1, Message::Host(CLUSTER, address(node, CLUSTER), self.mac(node, CLUSTER)));
             }
         }
     }

@@ -1,0 +1,198 @@
+//! Nodes that are only half dead, and the conditions that name the cause.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ironlb_machine::MissingHellos;
+use ironlb_model::{Selector, TrafficPolicy};
+
+use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
+use crate::traffic::{ARP_LIMIT, Kind};
+use crate::{
+    FAILOVER, FIRST_HELLO, Verdict, WIRE, fail, judge, measure, nothing_moved, only_its_vips_moved, owner, site,
+    started_with,
+};
+
+/// A cluster of 3 to 10 nodes. Some have no gateway, some no API server, and in some all Services are `Local`.
+fn with_three_or_more(seed: u64, bug: Bug) -> Cluster {
+    let nodes = [3, 3, 4, 5, 3, 3, 7, 10][usize::try_from(seed % 8).unwrap()];
+    let mut objects = site::site(nodes, 6);
+    if seed.is_multiple_of(3) {
+        for name in (0..6).map(|n| format!("s{n}")) {
+            site::edit_service(&mut objects, &name, |service| service.traffic_policy = TrafficPolicy::Local);
+        }
+    }
+
+    let mut cluster = Cluster::of(objects, seed, bug);
+    if cluster.random.one_in(3) {
+        cluster.default_gateways.clear();
+    }
+    cluster.run(6000);
+    if cluster.random.one_in(3) {
+        cluster.fault(Fault::ControlPlane(false));
+    }
+    measure(&mut cluster);
+    cluster
+}
+
+fn owns_any(cluster: &Cluster, node: u32) -> bool {
+    cluster.owners().values().any(|owners| owners.contains(&site::node_name(node)))
+}
+
+/// The nodes that blame their own link.
+fn self_blamed(cluster: &Cluster) -> BTreeSet<u32> {
+    cluster.announcing().into_iter().filter(|node| !cluster.decision(*node).report.lossy_links.is_empty()).collect()
+}
+
+/// An owner's link loses 30 % or more. Its vips move for good, also if another owner dies next.
+pub(crate) fn lossy_owner(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = with_three_or_more(seed, bug);
+    let (node, before) = (owner(&mut cluster), cluster.owners());
+    let (sent, received) = cluster.random.one_of(&[(300, 300), (500, 500), (800, 800), (400, 0), (0, 400)]);
+    cluster.network.set_loss(node, sent, received);
+    cluster.run(30_000);
+    if owns_any(&cluster, node) || self_blamed(&cluster) != [node].into() {
+        return fail(
+            &cluster,
+            &format!("n{node} loses {sent} and {received}; {:?} blame their links", self_blamed(&cluster)),
+        );
+    }
+    only_its_vips_moved(&cluster, &before, node)?;
+
+    let after = cluster.owners();
+    cluster.fault(Fault::Loss(node, CLUSTER, 0));
+    measure(&mut cluster);
+    cluster.run(70_000);
+    judge(&mut cluster, 0.0, 0.0)?;
+    nothing_moved(&cluster, &after)?;
+    if self_blamed(&cluster).is_empty() { Ok(()) } else { fail(&cluster, "the repaired link is still blamed") }
+}
+
+/// A healthy owner dies beside a lossy node, which gets nothing. When all others are dead, it serves.
+pub(crate) fn death_beside_a_lossy_node(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started_with(3, 6, seed, bug);
+    cluster.fault(Fault::Loss(0, CLUSTER, 500));
+    cluster.run(30_000);
+    let node = owner(&mut cluster);
+    measure(&mut cluster);
+    cluster.fault(Fault::Power(node, false));
+    cluster.run(10_000);
+    if owns_any(&cluster, 0) {
+        return fail(&cluster, "the lossy node has taken a vip");
+    }
+    judge(&mut cluster, 4000.0, 1000.0)?;
+
+    cluster.fault(Fault::Power(3 - node, false));
+    cluster.run(20_000);
+    judge(&mut cluster, 16_000.0, WIRE)
+}
+
+/// All links lose the same share of their frames, and are repaired later. No node hands over.
+pub(crate) fn all_links_lossy(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = with_three_or_more(seed, bug);
+    let loss = cluster.random.one_of(&[30, 50, 100, 150, 300]);
+    for (loss, millis) in [(loss, 90_000), (0, 70_000)] {
+        cluster.all().for_each(|node| cluster.fault(Fault::Loss(node, CLUSTER, loss)));
+        cluster.run(millis);
+    }
+    if cluster.offered.is_empty() { Ok(()) } else { fail(&cluster, &format!("{:?} have handed over", cluster.offered)) }
+}
+
+/// A flood fills the link of whichever node has the vip. It pushes out one owner, and no more.
+pub(crate) fn flood_follows_a_vip(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = with_three_or_more(seed, bug);
+    let vip = cluster.vips[0];
+    for _ in 0..600 {
+        let flooded: Vec<u32> = cluster.answering(CLUSTER, vip).collect();
+        for node in cluster.all() {
+            cluster.network.set_loss(node, 0, if flooded.contains(&node) { 400 } else { 0 });
+        }
+        cluster.run(250);
+    }
+    if cluster.offered.len() <= 1 { Ok(()) } else { fail(&cluster, &format!("{:?} have handed over", cluster.offered)) }
+}
+
+/// The owner of two nodes has short gaps. Then it dies, or its link flaps.
+pub(crate) fn loose_cable(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started_with(2, 6, seed, bug);
+    let node = owner(&mut cluster);
+    for _ in 0..cluster.random.between(1, 5) {
+        for (works, millis) in [(false, cluster.random.between(150, 220)), (true, cluster.random.between(100, 900))] {
+            cluster.fault(Fault::Port { node, lan: CLUSTER, sends: works, receives: works });
+            cluster.run(millis);
+        }
+    }
+
+    measure(&mut cluster);
+    if cluster.random.one_in(2) {
+        cluster.fault(Fault::Power(node, false));
+        cluster.run(3000);
+    } else {
+        for (is_in, millis) in [(false, 2500), (true, 300)].repeat(4) {
+            cluster.fault(Fault::Cable(node, CLUSTER, is_in));
+            cluster.run(millis);
+        }
+    }
+    if owns_any(&cluster, node) {
+        return fail(&cluster, "the vips are still on the loose cable");
+    }
+    judge(&mut cluster, 1200.0, FIRST_HELLO)
+}
+
+/// The last frame of a node is an ARP request. It does not count as an answer of its kernel.
+pub(crate) fn frame_before_a_death(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = crate::started(seed, bug);
+    let node = owner(&mut cluster);
+    cluster.kernel_asks(node);
+    cluster.fault(Fault::Power(node, false));
+    cluster.run(3000);
+    judge(&mut cluster, FAILOVER, WIRE)
+}
+
+#[test]
+fn missing_hellos_name_their_cause() {
+    type Row = (&'static str, fn(&mut Cluster), Option<MissingHellos>);
+    let rows: [Row; 4] = [
+        ("all are dropped", |cluster| cluster.network.lacks_hellos = true, Some(MissingHellos::All)),
+        ("unicast is dropped", |cluster| cluster.network.drops_unicast_hellos = true, Some(MissingHellos::Unicast)),
+        ("the other speaker is dead", |cluster| cluster.fault(Fault::Kill(1)), None),
+        ("this node cannot send", |cluster| cluster.network.cut(0, 1, true), None),
+    ];
+    for (name, change, expected) in rows {
+        let mut cluster = started_with(2, 6, 1, Bug::None);
+        change(&mut cluster);
+        let mut reported = Vec::new();
+        for _ in 0..60 {
+            cluster.run(1000);
+            reported.extend(cluster.decision(0).report.missing_hellos.values().map(|(kind, _)| *kind));
+        }
+        reported.dedup();
+        assert_eq!(reported, Vec::from_iter(expected), "{name}");
+    }
+}
+
+/// Nodes that do not hear each other would probe each other for their rings.
+#[test]
+fn former_owners_send_hellos_for_as_long_as_they_are_in_a_ring() {
+    let mut cluster = started_with(6, 30, 1, Bug::None);
+    cluster.watch_every = Duration::MAX;
+    // The speaker that starts first may have taken all vips.
+    for node in 0..6 {
+        for is_drained in [true, false] {
+            cluster.fault(Fault::Drain(node, is_drained));
+            cluster.run(3000);
+        }
+    }
+    cluster.edit(300, |objects| {
+        site::edit_node(objects, 0, |node| node.labels = [("edge", "yes")].into());
+        let edge = Selector::labels([("edge".into(), "yes".into())].into());
+        site::edit_eip(objects, |eip| eip.node_selector = Some(edge));
+    });
+    cluster.run(30_000);
+    assert!(cluster.owners().values().all(|owners| *owners == [site::node_name(0)].into()));
+    assert_eq!((cluster.decision(0).report.members.len(), cluster.left.len()), (6, 0));
+    assert!(cluster.traffic.peak_of_a_node(Kind::Arp) <= ARP_LIMIT);
+
+    cluster.run(3_600_000);
+    assert_eq!(cluster.left, (1..6).collect());
+}

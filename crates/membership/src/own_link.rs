@@ -1,0 +1,223 @@
+//! Whether the link of this node loses frames: rule 13 of `docs/design/membership.md`.
+//!
+//! Late hellos only start a test, because a busy speaker is late too. The test probes other hosts, whose kernels answer.
+//! Times are the time that this process ran since its start.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ironlb_model::{LinkQuality, MacAddr};
+
+use crate::members::Members;
+use crate::prober::Prober;
+use crate::remark::MemberId;
+
+/// A test starts if hellos to or from two nodes were late within this time. One bad link of another node starts none.
+const LATE_WITHIN: Duration = Duration::from_secs(20);
+
+/// A test ends this long after its last cause. Chosen: about seven probes for each host.
+const TEST_LASTS: Duration = Duration::from_secs(4);
+
+/// The length of the test after a watched node has found its link bad. If the whole LAN loses a few frames, that node may
+/// only have been unlucky, and this one must not look better. Chosen: with 2 % loss, nine of ten such tests find it.
+const COMPARISON_LASTS: Duration = Duration::from_secs(15);
+
+/// The time for each answer. Chosen: the rate of the self-test, which pauses meanwhile.
+const BETWEEN_PROBES: Duration = Duration::from_millis(200);
+
+/// This many results count for each host: those of the last 29 s. Older ones are forgotten.
+const WINDOW: u32 = 48;
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+
+/// The link is lossy if each host has missed this many probes. Chosen: with 30 % loss, that takes about 12 s, or 22 s if
+/// only one direction loses frames. If all links lose frames, all other nodes have missed one by then.
+const LOSSY: u32 = 8;
+
+/// How long each verdict outlasts the losses. Doubt lasts longer, so that after a fault of the whole LAN no node is good
+/// while another one is still lossy.
+const LOSSY_FOR: Duration = Duration::from_secs(30);
+const DOUBTFUL_FOR: Duration = Duration::from_mins(2);
+
+/// Losses that begin this soon after the node took the vips of a bad link may come from a flood that follows these vips.
+const FLOOD_FOLLOWS_WITHIN: Duration = Duration::from_secs(15);
+
+/// The gateway proves the link of a single witness by this many answers in a row, and this long without a loss. Chosen:
+/// the answers fit into a second, and a link with 30 % loss practically never passes 15 probes.
+const PROVEN_BY: u32 = 4;
+const PROVEN_AFTER_LOSS: Duration = Duration::from_secs(3);
+
+/// The results of the probes for one host.
+#[derive(Debug, Clone, Copy, Default)]
+struct Host {
+    /// The source of its last answer.
+    mac: Option<MacAddr>,
+    probed_at: Duration,
+    /// A bit for each of the last probes, the newest lowest. It is set for a probe without an answer.
+    missed: u64,
+}
+
+impl Host {
+    fn record(&mut self, is_missed: bool) {
+        self.missed = (self.missed << 1 | u64::from(is_missed)) & ((1 << WINDOW) - 1);
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct OwnLink {
+    /// The last node with late hellos, and when. Then the time for the last other node.
+    late: Option<(u64, Duration)>,
+    other_late_at: Option<Duration>,
+    tests_until: Duration,
+    next_probe_at: Duration,
+    /// The host whose answer is missing.
+    awaited: Option<IpAddr>,
+    hosts: BTreeMap<IpAddr, Host>,
+    /// The answers in a row in this test, and the last probe without one.
+    answers: u32,
+    missed_at: Option<Duration>,
+
+    lossy_until: Option<Duration>,
+    doubtful_until: Option<Duration>,
+    inherited_at: Option<Duration>,
+    /// True if the present losses began with new vips. The next owner would have them too.
+    may_be_flooded: bool,
+}
+
+impl OwnLink {
+    /// The hellos of this speaker were late, or it says that those of this node are.
+    pub(crate) fn note_late_hellos(&mut self, speaker: MemberId, now: Duration) {
+        if let Some((node, at)) = self.late.replace((speaker.node, now))
+            && node != speaker.node
+        {
+            self.other_late_at = Some(at);
+        }
+        if self.other_late_at.is_some_and(|at| now < at + LATE_WITHIN) {
+            self.test_until(now + TEST_LASTS);
+        }
+    }
+
+    /// The link of a watched node was good until now.
+    pub(crate) fn note_bad_link(&mut self, now: Duration) {
+        self.test_until(now + COMPARISON_LASTS);
+    }
+
+    fn test_until(&mut self, end: Duration) {
+        self.tests_until = self.tests_until.max(end);
+    }
+
+    /// This node has claimed vips while another node has a bad link.
+    pub(crate) fn note_inherited_vips(&mut self, now: Duration) {
+        self.inherited_at = Some(now);
+    }
+
+    /// A host has sent a frame from this address.
+    pub(crate) fn hear(&mut self, address: IpAddr, mac: MacAddr) {
+        if self.awaited.take_if(|awaited| *awaited == address).is_some() {
+            let host = self.hosts.entry(address).or_default();
+            host.mac = Some(mac);
+            host.record(false);
+            self.answers = self.answers.saturating_add(1);
+        }
+    }
+
+    /// Counts the last probe, and sends the next one. Returns true if the verdict has changed.
+    pub(crate) fn run(&mut self, members: &Members, gateway: Option<IpAddr>, prober: &mut Prober) -> bool {
+        let now = prober.now();
+        let before = (self.quality(members), self.is_lossy());
+        self.lossy_until.take_if(|until| *until <= now);
+        self.doubtful_until.take_if(|until| *until <= now);
+
+        // A single witness must know whether a loss was its own.
+        if gateway.is_some() && members.is_single_witness_in_doubt() {
+            self.test_until(now + BETWEEN_PROBES);
+        }
+        if now >= self.next_probe_at {
+            self.count_missing_answer(prober);
+            if self.is_testing(now) {
+                self.step(members.nodes_to_probe(), gateway, prober);
+            } else {
+                self.answers = 0;
+            }
+        }
+        before != (self.quality(members), self.is_lossy())
+    }
+
+    fn count_missing_answer(&mut self, prober: &Prober) {
+        let Some(host) = self.awaited.take().and_then(|address| self.hosts.get_mut(&address)) else { return };
+        self.answers = 0;
+        self.missed_at = Some(prober.now());
+        // Without any frame, the link or the switch is down. Other rules handle that.
+        if prober.host_heard_at() > host.probed_at {
+            host.record(true);
+        }
+    }
+
+    /// Judges the link, and probes the host that has waited longest.
+    fn step(&mut self, nodes: Option<[(IpAddr, MacAddr); 2]>, gateway: Option<IpAddr>, prober: &mut Prober) {
+        let now = prober.now();
+        self.hosts.retain(|_, host| now < host.probed_at + FORGOTTEN_AFTER);
+        let gateway = gateway.map(|address| (address, self.host(address).mac.unwrap_or(MacAddr::BROADCAST)));
+        let targets: Vec<(IpAddr, MacAddr)> = nodes.into_iter().flatten().chain(gateway).collect();
+        if nodes.is_some() {
+            self.judge(targets.iter().map(|(address, _)| self.host(*address).missed.count_ones()).collect(), now);
+        }
+
+        self.next_probe_at = now + BETWEEN_PROBES;
+        if let Some(&(address, mac)) = targets.iter().min_by_key(|(address, _)| self.host(*address).probed_at) {
+            self.hosts.entry(address).or_default().probed_at = now;
+            self.awaited = Some(address);
+            prober.probe_once(address, mac);
+        }
+    }
+
+    fn host(&self, address: IpAddr) -> Host {
+        self.hosts.get(&address).copied().unwrap_or_default()
+    }
+
+    /// `missed` has the number of missed probes for each host. One host that answers all of them clears this link.
+    fn judge(&mut self, missed: Vec<u32>, now: Duration) {
+        if missed.iter().filter(|count| **count > 0).count() >= 2 {
+            self.test_until(now + TEST_LASTS);
+        }
+
+        let fewest = missed.into_iter().min().unwrap_or_default();
+        if fewest > 0 {
+            if self.doubtful_until.is_none() {
+                self.may_be_flooded = self.inherited_at.is_some_and(|at| now < at + FLOOD_FOLLOWS_WITHIN);
+            }
+            self.doubtful_until = Some(now + DOUBTFUL_FOR);
+        }
+        if fewest >= LOSSY {
+            self.lossy_until = Some(now + LOSSY_FOR);
+        }
+    }
+
+    pub(crate) fn quality(&self, members: &Members) -> LinkQuality {
+        if self.is_lossy() && !self.may_be_flooded && !members.are_most_links_bad() {
+            LinkQuality::Lossy
+        } else if self.doubtful_until.is_some() {
+            LinkQuality::Doubtful
+        } else {
+            LinkQuality::Good
+        }
+    }
+
+    pub(crate) fn is_lossy(&self) -> bool {
+        self.lossy_until.is_some()
+    }
+
+    /// True if the running test shows that this link loses no frames.
+    pub(crate) fn is_proven(&self, now: Duration) -> bool {
+        self.answers >= PROVEN_BY && self.missed_at.is_none_or(|at| now >= at + PROVEN_AFTER_LOSS)
+    }
+
+    pub(crate) fn is_testing(&self, now: Duration) -> bool {
+        now < self.tests_until
+    }
+
+    /// The next probe. The end of a verdict needs no deadline, because each own hello causes a call.
+    pub(crate) fn deadline(&self, now: Duration) -> Option<Duration> {
+        (self.is_testing(now) && self.next_probe_at > now).then_some(self.next_probe_at)
+    }
+}
