@@ -454,9 +454,6 @@ spec:
                           maxItems: 8
                           type: array
                       type: object
-                    mac:
-                      description: The MAC address, such as `02:00:00:00:00:01`.
-                      type: string
                     name:
                       description: The name of the interface.
                       type: string
@@ -536,6 +533,12 @@ spec:
                     format: int64
                     type: integer
                 type: object
+              macs:
+                description: The MAC addresses of these interfaces, and of the ports of bonds.
+                items:
+                  type: string
+                maxItems: 512
+                type: array
               membersCount:
                 description: >-
                   The number of nodes from which this speaker receives hellos, including its own
@@ -589,6 +592,11 @@ spec:
                       type: string
                     reason:
                       description: The reason, as in the condition `ironlb.io/Announced` of a Service.
+                      type: string
+                    service:
+                      description: >-
+                        Set if the address is announced, but not for this one of its Services, as
+                        `namespace/name`.
                       type: string
                     vip:
                       description: The address.

@@ -25,407 +25,73 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          The fields of a Speaker that other speakers watch. It is internal to ironlb;
-          read the Speaker instead.
+          What other speakers need to know of a Speaker. It is internal to ironlb; read
+          the Speaker instead.
         properties:
           status:
-            description: The speaker's report. It is updated after a change, at most every few seconds.
+            description: The summary of the speaker's report.
             properties:
-              bgp:
-                description: The sessions and routes of the node.
-                properties:
-                  advertised:
-                    description: The first 1000 addresses that the node advertises.
-                    items:
-                      type: string
-                    maxItems: 1000
-                    type: array
-                  advertisedCount:
-                    description: The number of addresses that the node advertises in an established session.
-                    format: int64
-                    type: integer
-                  as:
-                    description: The node's AS number.
-                    format: int64
-                    maximum: 4294967295.0
-                    minimum: 0.0
-                    type: integer
-                  booting:
-                    description: |-
-                      True if the node has just booted. It then advertises only the addresses that its routers do not have from other
-                      nodes.
-                    type: boolean
-                  established:
-                    description: The number of established sessions and of all sessions, such as `2/2`.
-                    type: string
-                  listeners:
-                    description: The addresses on which the speaker accepts connections from routers.
-                    items:
-                      description: An address that routers can connect to.
-                      properties:
-                        address:
-                          description: The local address. `0.0.0.0` and `::` mean all addresses of the family.
-                          type: string
-                        message:
-                          description: Why the speaker does not listen on this address.
-                          type: string
-                        port:
-                          description: The TCP port. Absent if the speaker does not listen on this address.
-                          format: int64
-                          type: integer
-                      required:
-                      - address
-                      type: object
-                    maxItems: 64
-                    type: array
-                  loopingAggregates:
-                    description: |-
-                      The first 100 aggregates for which the node lacks a discard route. Packets for their unused addresses loop
-                      between the node and a router.
-                    items:
-                      type: string
-                    maxItems: 100
-                    type: array
-                  message:
-                    description: Why the node has no sessions.
-                    type: string
-                  routerId:
-                    description: The node's router ID.
-                    type: string
-                  sessions:
-                    description: The node's BGP sessions.
-                    items:
-                      description: A BGP session of this node.
-                      properties:
-                        bfd:
-                          description: The BFD session. Absent if BFD is disabled.
-                          properties:
-                            detectionMilliseconds:
-                              description: The session goes down after this time without a packet from the router.
-                              format: int64
-                              type: integer
-                            diagnostic:
-                              description: Why the local state last changed.
-                              type: string
-                            downs:
-                              description: The number of times that the session went down.
-                              format: int64
-                              type: integer
-                            message:
-                              description: Why the node cannot send BFD packets. Absent if it can.
-                              type: string
-                            remoteDiagnostic:
-                              description: The reason that the router reports for its last state change.
-                              type: string
-                            remoteState:
-                              description: The state that the router reports.
-                              type: string
-                            state:
-                              description: "The local state: `AdminDown`, `Down`, `Init` or `Up`."
-                              type: string
-                            transmitMilliseconds:
-                              description: The interval at which packets are sent.
-                              format: int64
-                              type: integer
-                          type: object
-                        establishedTime:
-                          description: When the session was established. Absent while it is down.
-                          format: date-time
-                          type: string
-                        families:
-                          description: The negotiated address families, while the session is established.
-                          items:
-                            description: One address family of a session.
-                            properties:
-                              advertised:
-                                description: The number of prefixes that are advertised to the router.
-                                format: int64
-                                type: integer
-                              family:
-                                description: "The address family: `ipv4-unicast` or `ipv6-unicast`."
-                                type: string
-                              received:
-                                description: >-
-                                  The number of prefixes that the router advertises, capped at 10000. ironlb does
-                                  not use them.
-                                format: int64
-                                type: integer
-                            required:
-                            - family
-                            type: object
-                          maxItems: 2
-                          type: array
-                        flaps:
-                          description: The number of times that the established session went down.
-                          format: int64
-                          type: integer
-                        gracefulRestart:
-                          description: True if the router keeps the routes while this speaker restarts.
-                          type: boolean
-                        holdSeconds:
-                          description: >-
-                            The negotiated hold time, while the session is established. 0 means that it
-                            never expires.
-                          format: int64
-                          type: integer
-                        interface:
-                          description: The interface through which the router is reached.
-                          type: string
-                        keepaliveSeconds:
-                          description: The time between two KEEPALIVE messages, while the session is established.
-                          format: int64
-                          type: integer
-                        lastEnd:
-                          description: >-
-                            Why the last established session went down. Later connection attempts do not
-                            change this field.
-                          type: string
-                        lastEndTime:
-                          description: The time of `lastEnd`.
-                          format: date-time
-                          type: string
-                        lastError:
-                          description: >-
-                            Why the session last went down or does not come up, including any NOTIFICATION
-                            that was sent or received.
-                          type: string
-                        lastErrorCode:
-                          description: |-
-                            The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or
-                            `Other`.
-                          type: string
-                        lastErrorTime:
-                          description: The time of `lastError`.
-                          format: date-time
-                          type: string
-                        localAddress:
-                          description: The local address and port, such as `192.0.2.1:179`.
-                          type: string
-                        localAs:
-                          description: The node's AS number in this session.
-                          format: int64
-                          maximum: 4294967295.0
-                          minimum: 0.0
-                          type: integer
-                        neighbor:
-                          description: >-
-                            The router's address or interface, from the BgpPeer or from the node's default
-                            route.
-                          type: string
-                        peer:
-                          description: The name of the BgpPeer.
-                          type: string
-                        peerAs:
-                          description: The router's AS number in the current or most recent session.
-                          format: int64
-                          maximum: 4294967295.0
-                          minimum: 0.0
-                          type: integer
-                        peerRouterId:
-                          description: The peer's router ID in the current or most recent session.
-                          type: string
-                        reason:
-                          description: >-
-                            A machine-readable reason why no session is possible, although the BgpPeer
-                            selects this node.
-                          type: string
-                        remoteAddress:
-                          description: The router's address and port in the current connection or connection attempt.
-                          type: string
-                        since:
-                          description: When the session entered this state.
-                          format: date-time
-                          type: string
-                        state:
-                          description: "The BGP state: `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`."
-                          type: string
-                      required:
-                      - peer
-                      type: object
-                    maxItems: 1000
-                    type: array
-                type: object
-              conditions:
-                description: "`Ready`, and a condition for each problem of the node."
+              blockedPaths:
+                description: The nodes whose forwarded packets did not reach this node in the last check.
                 items:
-                  description: >-
-                    Condition contains details for one aspect of the current state of this API
-                    Resource.
+                  description: A node that cannot forward the packets of an Eip.
                   properties:
-                    lastTransitionTime:
-                      description: >-
-                        lastTransitionTime is the last time the condition transitioned from one status
-                        to another. This should be when the underlying condition changed.  If that is not
-                        known, then using the time when the API field changed is acceptable.
-                      format: date-time
+                    address:
+                      description: The address of that node on the subnet of the probes.
                       type: string
-                    message:
-                      description: >-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                    eip:
+                      description: The name of the Eip.
                       type: string
-                    observedGeneration:
-                      description: >-
-                        observedGeneration represents the .metadata.generation that the condition was
-                        set based upon. For instance, if .metadata.generation is currently 12, but the
-                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
-                        respect to the current state of the instance.
-                      format: int64
-                      type: integer
-                    reason:
-                      description: >-
-                        reason contains a programmatic identifier indicating the reason for the
-                        condition's last transition. Producers of specific condition types may define expected
-                        values and meanings for this field, and whether the values are considered a
-                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
-                      type: string
-                    status:
-                      description: status of the condition, one of True, False, Unknown.
-                      type: string
-                    type:
-                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                    node:
+                      description: The node that sent the probes.
                       type: string
                   required:
-                  - lastTransitionTime
-                  - message
-                  - reason
-                  - status
-                  - type
+                  - address
+                  - eip
+                  - node
                   type: object
-                maxItems: 16
+                maxItems: 1000
                 type: array
-                x-kubernetes-list-map-keys:
-                - type
-                x-kubernetes-list-type: map
-              conflicts:
-                description: The addresses that another host also uses.
-                items:
-                  description: An address that another host also uses.
-                  properties:
-                    lastSeen:
-                      description: When the other host was last seen.
-                      format: date-time
-                      type: string
-                    mac:
-                      description: The other host's MAC address.
-                      type: string
-                    vip:
-                      description: The address.
-                      type: string
-                  required:
-                  - vip
-                  type: object
-                maxItems: 100
-                type: array
-              drain:
-                description: Why the node is drained. Absent if it is not drained.
-                type: string
-              expiredTime:
-                description: |-
-                  When the controller found that the speaker no longer renews its Lease. The speaker has exited, or cannot reach
-                  the API server.
-                format: date-time
-                type: string
-              forwarding:
-                description: "Connection draining: nodes forward packets to the node that has their connection."
-                properties:
-                  blockedPaths:
-                    description: |-
-                      The nodes whose forwarded packets did not reach this node in the last check. They reset moved connections
-                      instead of forwarding them.
-                    items:
-                      description: A node that cannot forward the packets of an Eip.
-                      properties:
-                        address:
-                          description: The address of that node on the subnet of the probes.
-                          type: string
-                        eip:
-                          description: The name of the Eip.
-                          type: string
-                        node:
-                          description: The node that sent the probes.
-                          type: string
-                      required:
-                      - address
-                      - eip
-                      - node
-                      type: object
-                    maxItems: 1000
-                    type: array
-                  families:
-                    description: "The families in which the node forwards packets of connections that it does not know: `IPv4`, `IPv6`."
-                    items:
-                      type: string
-                    maxItems: 2
-                    type: array
-                  receiving:
-                    description: |-
-                      True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends
-                      these connections.
-                    type: boolean
-                type: object
-              gateways:
-                description: The node's default gateways. No Service gets one of their addresses.
+              booting:
+                description: True if the node has just booted, and waits with its BGP routes.
+                type: boolean
+              failedProbes:
+                description: >-
+                  The addresses of other nodes for which the probes of this node did not get
+                  exactly one reply.
                 items:
                   type: string
-                maxItems: 32
+                maxItems: 100
                 type: array
-              incarnation:
-                description: An ID that changes each time the speaker restarts.
-                type: string
+              forwards:
+                description: "The families in which the node forwards packets of connections that it does not know: `IPv4`, `IPv6`."
+                items:
+                  type: string
+                maxItems: 2
+                type: array
               interfaces:
-                description: The node's network interfaces.
+                description: The interfaces on which the speaker could answer.
                 items:
                   description: A network interface of the node.
                   properties:
                     alternativeNames:
-                      description: The alternative names of the interface (`ip link property`).
+                      description: The alternative names of the interface.
                       items:
                         type: string
                       maxItems: 8
                       type: array
-                    hellos:
-                      description: >-
-                        The other speakers on this LAN. Absent if no address can be announced on this
-                        interface.
-                      properties:
-                        heardCount:
-                          description: The number of other nodes whose hellos arrive.
-                          format: int64
-                          type: integer
-                        missing:
-                          description: Up to 8 nodes whose hellos do not arrive.
-                          items:
-                            type: string
-                          maxItems: 8
-                          type: array
-                        missingCount:
-                          description: >-
-                            The number of nodes that send hellos in a subnet of this interface, but whose
-                            hellos do not arrive.
-                          format: int64
-                          type: integer
-                        unexpected:
-                          description: >-
-                            Up to 8 nodes whose hellos arrive, although they are in another subnet or have
-                            no current report.
-                          items:
-                            type: string
-                          maxItems: 8
-                          type: array
-                      type: object
-                    mac:
-                      description: The MAC address, such as `02:00:00:00:00:01`.
-                      type: string
                     name:
                       description: The name of the interface.
                       type: string
                     prefixes:
-                      description: The addresses of the interface with their prefix length, such as `192.0.2.1/24`.
+                      description: The addresses of the interface with their prefix length.
                       items:
                         type: string
                       maxItems: 256
                       type: array
+                    sendsHellos:
+                      description: True if the speaker sends hellos on the interface.
+                      type: boolean
                     up:
                       description: True if the interface is up and has a carrier.
                       type: boolean
@@ -434,82 +100,21 @@ spec:
                   type: object
                 maxItems: 256
                 type: array
-              ipvs:
-                description: True if kube-proxy has bound addresses to `kube-ipvs0`, as it does in IPVS mode.
-                type: boolean
               keyId:
-                description: >-
-                  The ID of the newest key with which this speaker authenticates its hellos. The
-                  ID is not secret.
+                description: The ID of the newest key with which this speaker authenticates its hellos.
                 maxLength: 16
                 type: string
               kubeProxyAnswers:
-                description: |-
-                  True if kube-proxy on the node responds to health checks. Otherwise, other nodes are preferred as Layer 2
-                  owners.
+                description: True if kube-proxy on the node responds to health checks.
                 type: boolean
-              layer2:
-                description: The Service addresses that the node answers for in Layer 2.
-                properties:
-                  draining:
-                    description: |-
-                      The first 1000 other addresses that the node has owned recently. Other nodes forward packets of open connections
-                      to it.
-                    items:
-                      type: string
-                    maxItems: 1000
-                    type: array
-                  owned:
-                    description: The first 1000 addresses that the node owns.
-                    items:
-                      description: An address that this node owns.
-                      properties:
-                        cause:
-                          description: Why the node became the owner, such as the failure of another node.
-                          type: string
-                        epoch:
-                          description: >-
-                            Increases by one each time the address moves. Of two owners on one LAN, the one
-                            with the higher epoch is newer.
-                          format: int64
-                          type: integer
-                        interface:
-                          description: The network interface that answers for the address.
-                          type: string
-                        service:
-                          description: A Service that uses the address, as `namespace/name`.
-                          type: string
-                        since:
-                          description: When the node became the owner.
-                          format: date-time
-                          type: string
-                        vip:
-                          description: The address.
-                          type: string
-                      required:
-                      - vip
-                      type: object
-                    maxItems: 1000
-                    type: array
-                  ownedCount:
-                    description: The number of addresses that the node owns.
-                    format: int64
-                    type: integer
-                type: object
-              membersCount:
-                description: >-
-                  The number of nodes from which this speaker receives hellos, including its own
-                  node.
-                format: int64
-                type: integer
-              observedTime:
-                description: When the speaker wrote this report.
-                format: date-time
-                type: string
+              macs:
+                description: The MAC addresses of these interfaces, and of the ports of bonds.
+                items:
+                  type: string
+                maxItems: 512
+                type: array
               otherAddresses:
-                description: |-
-                  The node's addresses on interfaces that cannot answer ARP, such as `lo` or a tunnel. The addresses of
-                  `kube-ipvs0` are left out.
+                description: The addresses on the other interfaces.
                 items:
                   type: string
                 maxItems: 100
@@ -517,51 +122,46 @@ spec:
               ready:
                 description: True if the speaker has started and its report has not expired.
                 type: boolean
+              recentlyOwned:
+                description: The addresses that the node owns in Layer 2, or has owned recently.
+                items:
+                  type: string
+                maxItems: 2000
+                type: array
+              sessions:
+                description: The BGP sessions that are or were established.
+                items:
+                  description: A BGP session of the node.
+                  properties:
+                    families:
+                      description: "The negotiated families: `IPv4`, `IPv6`. Absent while the session is down."
+                      items:
+                        type: string
+                      maxItems: 2
+                      type: array
+                    peer:
+                      description: The name of the BgpPeer.
+                      type: string
+                    peerAs:
+                      description: The router's AS number in the current or most recent session.
+                      format: int64
+                      maximum: 4294967295.0
+                      minimum: 0.0
+                      type: integer
+                    peerRouterId:
+                      description: The peer's router ID in the current or most recent session.
+                      type: string
+                  required:
+                  - peer
+                  type: object
+                maxItems: 1000
+                type: array
               unusableGateways:
                 description: The Eips whose `spec.gateways` the node cannot use.
                 items:
-                  description: An Eip whose replies do not return through its gateway.
-                  properties:
-                    eip:
-                      description: The name of the Eip.
-                      type: string
-                    message:
-                      description: The cause and the fix.
-                      type: string
-                  required:
-                  - eip
-                  - message
-                  type: object
+                  type: string
                 maxItems: 32
                 type: array
-              version:
-                description: The ironlb version that the speaker runs.
-                type: string
-              withheld:
-                description: |-
-                  Up to 100 addresses that the node could announce but does not, with the reason. Each namespace gets an equal
-                  share.
-                items:
-                  description: An address that this node could announce but does not.
-                  properties:
-                    message:
-                      description: A human-readable explanation of the reason.
-                      type: string
-                    reason:
-                      description: The reason, as in the condition `ironlb.io/Announced` of a Service.
-                      type: string
-                    vip:
-                      description: The address.
-                      type: string
-                  required:
-                  - vip
-                  type: object
-                maxItems: 100
-                type: array
-              withheldCount:
-                description: The number of addresses that the node could announce but does not.
-                format: int64
-                type: integer
             type: object
             x-kubernetes-map-type: atomic
         title: SpeakerSummary

@@ -11,8 +11,8 @@ mod site;
 
 use std::time::{Duration, Instant};
 
-use ironlb_announce::{LocalView, Memory, WithholdCause, step};
-use ironlb_model::{Snapshot, Timestamp, TrafficPolicy};
+use ironlb_announce::{LocalView, Memory, Snapshot, WithholdCause, step};
+use ironlb_model::{Timestamp, TrafficPolicy};
 
 fn main() {
     println!("{:>9} {:>6} {:>7} {:>12} {:>12}", "services", "nodes", "policy", "all unowned", "all owned");

@@ -23,10 +23,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Policy, Snapshot, Timestamp};
+use ironlb_model::{Policy, Timestamp};
 
 use crate::vips::Vip;
-use crate::{LocalView, Memory, WithholdCause};
+use crate::{LocalView, Memory, Snapshot, WithholdCause};
 pub(crate) use advertised::VipRoute;
 use advertised::{Selection, select_routes};
 pub use identity::BgpIdentity;
@@ -58,6 +58,7 @@ pub(crate) struct BgpDecision {
     pub(crate) withheld: BTreeMap<IpAddr, WithholdCause>,
     /// The vips in `withheld` whose reason this node reports, although other nodes may have another one.
     pub(crate) reported: BTreeSet<IpAddr>,
+    pub(crate) unserved: Vec<(IpAddr, WithholdCause)>,
     pub(crate) wake_at: Option<Timestamp>,
 }
 
@@ -80,7 +81,7 @@ pub(crate) fn plan<'v>(
     };
     let policy = policy_of(snapshot);
 
-    let Selection { routes, mut withheld, reported } = match (&own, &policy) {
+    let Selection { routes, mut withheld, reported, unserved } = match (&own, &policy) {
         (Ok(_), Ok(_)) => select_routes(vips, snapshot, view, memory, &sessions, now),
         (Err(cause), _) | (_, Err(cause)) => withhold_all(vips, cause, snapshot),
     };
@@ -92,7 +93,7 @@ pub(crate) fn plan<'v>(
     let policy = policy.ok().flatten();
     let is_booting = memory.boot.is_some() && own.is_ok();
     let plan = BgpPlan { own, sessions, refused, vips: routes, policy, is_booting };
-    BgpDecision { plan, withheld, reported, wake_at }
+    BgpDecision { plan, withheld, reported, unserved, wake_at }
 }
 
 fn withhold_all<'v>(vips: impl Iterator<Item = &'v Vip<'v>>, cause: &WithholdCause, snapshot: &Snapshot) -> Selection {

@@ -9,9 +9,9 @@
 
 use std::time::Duration;
 
-use ironlb_model::{Snapshot, Timestamp};
+use ironlb_model::Timestamp;
 
-use crate::LocalView;
+use crate::{LocalView, Snapshot};
 
 /// The longest wait for the health check. Chosen: kube-proxy may need a minute to find the API server, and its image
 /// may be pulled first.

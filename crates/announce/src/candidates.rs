@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeKey, NodeName, Snapshot, SpeakerReport, Timestamp,
+    Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeKey, NodeName, SpeakerSummary, Timestamp,
 };
 
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::node_set::NodeSet;
-use crate::{ExcludeLabel, LocalView, Memory, WithholdCause};
+use crate::{ExcludeLabel, LocalView, Memory, Snapshot, WithholdCause};
 
 /// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no
 /// outage.
@@ -52,7 +52,7 @@ pub(crate) struct Candidate<'a> {
     kube_proxy: Option<bool>,
     /// The families in which it forwards packets. `None` without a report.
     forwards: Option<&'a BTreeSet<IpFamily>>,
-    report: Option<&'a SpeakerReport>,
+    report: Option<&'a SpeakerSummary>,
 }
 
 impl Candidate<'_> {
@@ -62,7 +62,7 @@ impl Candidate<'_> {
 
     /// True if clients behind the gateway of this Eip may get no replies from the node.
     pub(crate) fn lacks_gateway_of(&self, eip: &Eip) -> bool {
-        self.report.is_some_and(|report| report.unusable_gateways.contains_key(&eip.name))
+        self.report.is_some_and(|report| report.unusable_gateways.contains(&eip.name))
     }
 
     /// True if connection draining is known to work on this node.

@@ -80,6 +80,9 @@ pub enum WithholdCause {
     SeveralAnswer { hosts: Vec<MacAddr> },
     /// An older Service has the address, and a port in common with `service`.
     PortClash { service: ServiceId, older: ServiceId, port: Port },
+    /// The vip is announced from a node without an endpoint of `service`. `others` are the first Services of its
+    /// namespace that are served.
+    SharedElsewhere { service: ServiceId, others: Vec<ServiceId> },
 }
 
 impl WithholdCause {
@@ -129,7 +132,7 @@ impl WithholdCause {
             | Self::CannotReach { .. }
             | Self::NoSubnet => Reason::InterfaceNotFound,
             Self::InterfaceDown { .. } | Self::NoCarrier => Reason::InterfaceDown,
-            Self::NoLocalEndpoint { .. } => Reason::NoLocalEndpoint,
+            Self::NoLocalEndpoint { .. } | Self::SharedElsewhere { .. } => Reason::NoLocalEndpoint,
             Self::KubeProxyNotReady { .. } => Reason::NotYetAnnounced,
             Self::NetworkUnavailable => Reason::NodeNotReady,
             Self::NotOnSubnet => Reason::NodeNotOnSubnet,
@@ -285,6 +288,15 @@ impl fmt::Display for WithholdCause {
                  port {}",
                 port.number
             ),
+            Self::SharedElsewhere { others, .. } => {
+                let names: Vec<String> = others.iter().map(|other| format!("Service {other}")).collect();
+                let others = if names.is_empty() { "another Service".to_owned() } else { names.join(", ") };
+                write!(
+                    f,
+                    "externalTrafficPolicy is Local, and a node without a ready pod of this Service announces the \
+                     address for {others}; use pod affinity to run the pods of these Services on the same nodes"
+                )
+            }
         }
     }
 }
@@ -300,7 +312,4 @@ pub enum Remark {
     DrainRefusedLast,
     /// The Eip has protocol `vip`, which is served as Layer 2.
     VipAsLayer2,
-    /// Several Services share the vip, and their endpoints are on different nodes. Each node with an endpoint of one of
-    /// them may announce it.
-    Union,
 }

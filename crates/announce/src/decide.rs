@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Candidacy, InterfaceName, Snapshot, SpeakerReport, Timestamp, WithheldVip};
+use ironlb_model::{Candidacy, InterfaceName, SpeakerReport, Timestamp, WithheldVip};
 
 use crate::bgp::{self, BgpDecision, BgpPlan};
 use crate::candidates::{Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
@@ -13,7 +13,7 @@ use crate::report::report;
 use crate::reporter::reports_for;
 use crate::return_path::{Arrivals, arrivals};
 use crate::vips::Vip;
-use crate::{Gateways, LocalView, Memory, WithholdCause, health};
+use crate::{Gateways, LocalView, Memory, Snapshot, WithholdCause, health};
 
 /// What this node announces, and why it does not announce the rest. Every vip is in exactly one of `layer2`, `bgp` and
 /// `withheld`.
@@ -99,7 +99,7 @@ fn bgp_causes_to_report(
     candidates: &Candidates<'_>,
     view: &LocalView,
 ) -> Vec<(IpAddr, WithholdCause)> {
-    let mut causes = Vec::new();
+    let mut causes = bgp.unserved.clone();
     for (vip, cause) in &bgp.withheld {
         if layer2.covers(*vip) && !WithheldVip::is_of_bgp(cause.reason().name()) {
             // Layer 2 reports the causes that both protocols have.

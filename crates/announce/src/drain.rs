@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use ironlb_model::{DrainCause, NodeName, Snapshot};
+use ironlb_model::{DrainCause, NodeName};
 
-use crate::Announcements;
 use crate::cause::Remark;
+use crate::{Announcements, Snapshot};
 
 /// Why a node is drained, and what it still announces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use ironlb_model::{BlockedPath, InterfaceName, Interfaces, Snapshot};
+use ironlb_model::{BlockedPath, InterfaceName, Interfaces};
+
+use crate::Snapshot;
 
 /// The network plugins that can handle Services before kube-proxy does, each with an interface that shows it.
 const OTHER_PROXIES: [(&str, &str); 3] =

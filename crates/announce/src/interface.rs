@@ -11,7 +11,7 @@ use std::net::IpAddr;
 
 use ironlb_model::{
     Eip, Interface, InterfaceChoice, InterfaceName, Interfaces, IpFamily, Node, Prefix, ReportedInterface,
-    SpeakerReport, is_link_local, is_subnet, subnets,
+    SpeakerSummary, is_link_local, is_subnet, subnets,
 };
 
 use crate::{LocalView, WithholdCause};
@@ -77,14 +77,14 @@ pub(crate) fn own_nics(interfaces: &Interfaces) -> Vec<Nic<'_>> {
     suitable.map(Nic::from).collect()
 }
 
-pub(crate) fn reported_nics(report: Option<&SpeakerReport>) -> Vec<Nic<'_>> {
+pub(crate) fn reported_nics(report: Option<&SpeakerSummary>) -> Vec<Nic<'_>> {
     let reported = report.into_iter().flat_map(|report| &report.interfaces);
     reported.map(Nic::from).collect()
 }
 
 /// The interfaces of the node of a report. One that is down counts as up while the report shows hellos on it: it is
 /// still on the LAN of its vips.
-pub(crate) fn wired_nics<'a>(report: &'a SpeakerReport, view: &'a LocalView) -> Vec<Nic<'a>> {
+pub(crate) fn wired_nics<'a>(report: &'a SpeakerSummary, view: &'a LocalView) -> Vec<Nic<'a>> {
     let nics = if report.node == view.node { own_nics(&view.interfaces) } else { reported_nics(Some(report)) };
     nics.into_iter().map(|nic| Nic { up: report.is_wired(nic.name, nic.up), ..nic }).collect()
 }

@@ -11,16 +11,16 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ironlb_model::{
-    Announcement, Eip, Endpoints, InterfaceName, IpFamily, Node, Prefix, Snapshot, TrafficPolicy, is_subnet,
-};
+use ironlb_model::{Announcement, Eip, InterfaceName, IpFamily, Node, Prefix, is_subnet};
 
 use crate::candidates::{Candidate, Candidates, Cordon, Links, is_never_candidate};
 use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
+use crate::reporter::reports_for;
+use crate::serving::{nodes_with_endpoint, unserved};
 use crate::vips::Vip;
-use crate::{LocalView, WithholdCause};
+use crate::{LocalView, Snapshot, WithholdCause};
 
 /// The rules for a node, in order: the first rule that the node fails gives the reason. BGP has only `Selector` and
 /// `Endpoint`.
@@ -168,6 +168,17 @@ impl<'j> Judgment<'j> {
         self.eip_rules.on_same_lan(self.candidates, node, self.vip.address)
     }
 
+    /// The Services that the routes of this vip do not serve, if this node is the one that reports them.
+    pub(crate) fn unserved_in_bgp(&self, snapshot: &Snapshot, view: &LocalView) -> Vec<WithholdCause> {
+        if !self.vip.may_need_different_nodes() {
+            return Vec::new();
+        }
+        let mut advertising = self.eip_rules.able_nodes(snapshot, self.candidates, self.vip.address);
+        advertising.intersect(&self.nodes);
+        let is_reporter = reports_for(&advertising, self.vip.address, self.candidates, view);
+        if is_reporter { unserved(self.candidates, self.vip, &advertising) } else { Vec::new() }
+    }
+
     /// The order of all candidates in the election for this vip.
     pub(crate) fn tiers(&self) -> Rc<[NodeSet]> {
         Rc::clone(&self.eip_rules.tiers)
@@ -248,9 +259,10 @@ impl<'a> Judge<'a> {
             remarks.insert(Remark::VipAsLayer2);
         }
 
-        let with_endpoint = nodes_with_endpoint(candidates, vip, &mut remarks)?;
         let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
         let eip_rules = self.get_or_build_rules(eip);
+        let with_endpoint =
+            nodes_with_endpoint(candidates, vip, || eip_rules.able_nodes(snapshot, candidates, vip.address))?;
         let rules = eip_rules.for_vip(candidates, vip, owner, with_endpoint);
 
         let nodes = candidates.all.clone();
@@ -325,51 +337,6 @@ impl<'a> Judge<'a> {
         let nic = rules.choice.interface_for(&rules.own_nics, self.candidates.own_node()?, vip.address)?;
         Some(nic.name)
     }
-}
-
-/// The nodes on which a connection to the vip finds an endpoint of one of its Services. Adds [`Remark::Union`] if these
-/// nodes differ between the Services. Fails if no Service has a usable endpoint.
-fn nodes_with_endpoint<'a>(
-    candidates: &'a Candidates<'_>,
-    vip: &Vip<'_>,
-    remarks: &mut BTreeSet<Remark>,
-) -> Result<Cow<'a, NodeSet>, WithholdCause> {
-    if vip.is_served_without_endpoints {
-        return Ok(Cow::Borrowed(&candidates.all));
-    }
-
-    let family = IpFamily::of(vip.address);
-    let mut union: Option<Cow<'_, NodeSet>> = None;
-    for (service, endpoints) in &vip.served {
-        let Some(endpoints) = endpoints.filter(|e| e.any_usable(family)) else { continue };
-        let nodes = match service.traffic_policy {
-            TrafficPolicy::Cluster => Cow::Borrowed(&candidates.all),
-            TrafficPolicy::Local => Cow::Owned(nodes_with_local_endpoint(candidates, endpoints, family)),
-        };
-        match &mut union {
-            None => union = Some(nodes),
-            Some(union) if *union != nodes => {
-                remarks.insert(Remark::Union);
-                union.to_mut().unite(&nodes);
-            }
-            Some(_) => {}
-        }
-    }
-    union.ok_or_else(|| WithholdCause::NoEndpoints { service: vip.service.id.clone(), family })
-}
-
-fn nodes_with_local_endpoint(candidates: &Candidates<'_>, endpoints: &Endpoints, family: IpFamily) -> NodeSet {
-    let mut nodes = candidates.none();
-    for (seen, name) in endpoints.usable_nodes(family).enumerate() {
-        if seen == candidates.nodes.len() {
-            // An EndpointSlice may name any number of nodes that do not exist. So the candidates limit the work.
-            return NodeSet::of(&candidates.nodes, |candidate| endpoints.usable_on(candidate.name, family));
-        }
-        if let Some(n) = candidates.index_of(name) {
-            nodes.insert(n);
-        }
-    }
-    nodes
 }
 
 /// First the nodes with a good link, then those that are not lossy. An owner gives way only if it is lossy, and only to
@@ -478,6 +445,24 @@ impl<'a> EipRules<'a> {
         }
         let route = if let Choice::CanReach(target) = self.choice { view.can_reach.get(&target) } else { None };
         Some(self.choice.allows_own(&candidate.nics, route))
+    }
+
+    /// The nodes that could announce the vip if they had an endpoint. All speakers must agree, so the reports decide.
+    fn able_nodes(&self, snapshot: &Snapshot, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {
+        if self.is_layer2 {
+            let on_subnet = candidates.union(self.subnets_with(vip));
+            let mut nodes = if on_subnet.is_empty() { self.with_off_subnet.clone() } else { on_subnet };
+            nodes.unite(&self.unknown);
+            return nodes;
+        }
+
+        let carries_vip = |(peer, families): (&String, &BTreeSet<IpFamily>)| {
+            self.eip.routes.allows(peer) && families.contains(&IpFamily::of(vip))
+        };
+        let with_session = NodeSet::of(&candidates.nodes, |one| {
+            snapshot.speakers.get(one.name).is_some_and(|report| report.bgp.established.iter().any(carries_vip))
+        });
+        self.selected.overlap(&with_session).unwrap_or_else(|| self.selected.clone())
     }
 
     /// Each rule in order, with the nodes that pass.

@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Node, Snapshot, Timestamp, TrafficPolicy};
+use ironlb_model::{IpFamily, Node, Timestamp, TrafficPolicy};
 
 use crate::memory::Proxied;
 use crate::vips::{Served, Vip};
-use crate::{LocalView, Memory, ProxyProbe};
+use crate::{LocalView, Memory, ProxyProbe, Snapshot};
 
 /// The longest wait for kube-proxy. Chosen, because kube-proxy programs a node once a second by default
 /// (`minSyncPeriod`), and some replacements of kube-proxy do not serve the port.

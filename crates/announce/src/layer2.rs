@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use ironlb_model::{Candidacy, EipName, InterfaceName, NodeName, ServiceId, Snapshot};
+use ironlb_model::{Candidacy, EipName, InterfaceName, NodeName, ServiceId};
 
 use crate::candidates::Candidates;
 use crate::cause::Remark;
@@ -12,8 +12,9 @@ use crate::elect::{VipCandidates, elect, rank};
 use crate::judge::Judge;
 use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
+use crate::serving::unserved;
 use crate::vips::Vip;
-use crate::{LocalView, Memory, WithholdCause, health};
+use crate::{LocalView, Memory, Snapshot, WithholdCause, health};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layer2Spec {
@@ -34,7 +35,7 @@ pub(crate) struct Layer2Decision {
     /// The ends of the Eips' ranges, each with the interface on which this node would answer.
     pub(crate) eip_interfaces: Vec<(IpAddr, InterfaceName)>,
     pub(crate) withheld: Vec<(IpAddr, WithholdCause)>,
-    /// The entries of `withheld` that the Speaker of this node shows.
+    /// What the Speaker of this node shows: some entries of `withheld`, and the Services that its vips do not serve.
     pub(crate) to_report: Vec<(IpAddr, WithholdCause)>,
     pub(crate) clashes: Vec<(IpAddr, WithholdCause)>,
     elections: Vec<VipCandidates>,
@@ -206,6 +207,11 @@ impl<'a> Round<'a> {
                 remarks: remarks.into_iter().collect(),
             };
             self.decision.owned.insert(vip.address, spec);
+            if vip.may_need_different_nodes() {
+                let own = NodeSet::filtered(self.candidates.nodes.len(), |node| Some(node) == winner);
+                let causes = unserved(self.candidates, vip, &own);
+                self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));
+            }
             return;
         }
 

@@ -48,6 +48,7 @@ mod report;
 mod reporter;
 mod return_path;
 mod rules;
+mod serving;
 mod step;
 mod vips;
 
@@ -68,3 +69,6 @@ pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
 pub use rules::{ConnectionDraining, DeadNodes, LostNodes, NodeProbes, PathChecks, ProxyMode, RuleInputs, RulePlan};
 pub use step::{Step, step};
+
+/// The cluster as a speaker sees it.
+pub type Snapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary>;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{NodeName, Snapshot, Timestamp};
+use ironlb_model::{NodeName, Timestamp};
 
-use crate::LocalView;
 use crate::vips::Vip;
+use crate::{LocalView, Snapshot};
 
 /// Packets are forwarded to a former owner for at least this long. Chosen: the longest draining timeout of the load
 /// balancers of AWS and Google Cloud.

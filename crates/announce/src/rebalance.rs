@@ -46,16 +46,17 @@ pub enum Imbalance {
 ///
 /// The snapshot needs the endpoints of all Services. `exclude_label` is the setting of the speakers.
 #[must_use]
-pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> {
+pub fn rebalance(with_reports: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> {
     let memory = Memory::default();
-    let view = view_from_reports(snapshot, exclude_label);
+    let view = view_from_reports(with_reports, exclude_label);
+    let snapshot = &with_reports.clone().map_reports(|report| report.into());
     let candidates = Candidates::new(snapshot, &view, &memory, Timestamp::ZERO);
     let vips = vips(snapshot, &memory);
 
     let mut groups = group_by_best_nodes(&vips, snapshot, &view, &candidates);
     groups.sort_by_key(|group| Reverse(group.owned.values().map(Vec::len).sum::<usize>()));
     if let Some(largest) = groups.first_mut() {
-        let reports = candidates.nodes.iter().map(|candidate| snapshot.speakers.get(candidate.name));
+        let reports = candidates.nodes.iter().map(|candidate| with_reports.speakers.get(candidate.name));
         largest.unlisted = reports.map(|report| report.map_or(0, |report| report.unlisted())).collect();
     }
 
@@ -76,7 +77,7 @@ fn view_from_reports(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> LocalV
 /// Vips that have no owner, or that must not move, are left out.
 fn group_by_best_nodes<'a>(
     vips: &'a [Vip<'a>],
-    snapshot: &Snapshot,
+    snapshot: &crate::Snapshot,
     view: &LocalView,
     candidates: &Candidates<'_>,
 ) -> Vec<Group<'a>> {
@@ -172,7 +173,12 @@ mod tests {
     /// Four nodes. Each owns this number of vips. The first one owns `unlisted` more.
     fn owning(owned: [usize; 4], unlisted: u64) -> Snapshot {
         let count = owned.iter().sum::<usize>();
-        let mut site = site(4, u32::try_from(count).unwrap());
+        let mut site = site(4, u32::try_from(count).unwrap()).map_reports(|summary| ironlb_model::SpeakerReport {
+            node: summary.node.clone(),
+            ready: true,
+            interfaces: summary.interfaces.clone(),
+            ..Default::default()
+        });
         let owners = (0..4).flat_map(|n| std::iter::repeat_n(n, owned[usize::try_from(n).unwrap()]));
         for (vip, owner) in (0..).map(vip).zip(owners) {
             let report = site.speakers.get_mut(&node_name(owner)).unwrap();
@@ -244,7 +250,6 @@ mod tests {
             for node in unusable {
                 let report = Arc::make_mut(site.speakers.get_mut(&node_name(*node)).unwrap());
                 report.unusable_gateways = site.eips.keys().map(|eip| (eip.clone(), String::new())).collect();
-                assert_eq!(report.clone().trimmed().unusable_gateways.len(), 1, "speakers elect by the same facts");
             }
             let targets: Vec<_> = rebalance(&site, ExcludeLabel::default()).into_iter().map(|one| one.to).collect();
             assert_eq!(targets, want.iter().copied().map(node_name).collect::<Vec<_>>(), "{unusable:?}");

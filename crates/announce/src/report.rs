@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_model::{
-    BgpReport, InterfaceName, Interfaces, MacAddr, NamespaceName, Snapshot, SpeakerReport, WithheldVip,
+    BgpReport, Interface, InterfaceName, Interfaces, MacAddr, NamespaceName, SpeakerReport, WithheldVip,
 };
 
 use crate::interface::{has_ipvs, other_addresses, report_entry, reportable_interfaces};
 use crate::vips::Vip;
-use crate::{BgpPlan, LocalView, WithholdCause};
+use crate::{BgpPlan, LocalView, Snapshot, WithholdCause};
 
 // How many owned vips, withheld vips and aggregates a report lists. The schema of the Speaker has these limits.
 pub const MAX_OWNED: usize = SpeakerReport::MAX_OWNED;
@@ -45,7 +45,9 @@ pub(crate) fn report(
 }
 
 fn withheld_entry((vip, cause): (IpAddr, WithholdCause)) -> WithheldVip {
-    WithheldVip { vip, reason: cause.reason().name().to_owned(), message: cause.to_string() }
+    let service =
+        if let WithholdCause::SharedElsewhere { service, .. } = &cause { Some(service.clone()) } else { None };
+    WithheldVip { vip, service, reason: cause.reason().name().to_owned(), message: cause.to_string() }
 }
 
 /// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the
@@ -94,15 +96,41 @@ fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpRep
     }
 }
 
-/// The MAC addresses from which this node may send: those of the reported interfaces and of their ports.
+/// The MAC addresses from which this node may send: those of the reported interfaces, and of the ports of bonds.
+///
+/// A bond in mode `balance-alb` answers ARP with the address of a port. A bridge never does, and its ports change with
+/// each pod.
 fn own_macs(interfaces: &Interfaces, named: &BTreeSet<&InterfaceName>) -> BTreeSet<MacAddr> {
-    let reported: BTreeSet<&InterfaceName> =
-        reportable_interfaces(interfaces, |name| named.contains(name)).map(|interface| &interface.name).collect();
-    let is_port = |controller: &Option<InterfaceName>| controller.as_ref().is_some_and(|name| reported.contains(name));
-    let all = interfaces.by_name.values();
-    all.filter(|i| reported.contains(&i.name) || is_port(&i.controller)).filter_map(|i| i.mac).collect()
+    let reported: Vec<&Interface> = reportable_interfaces(interfaces, |name| named.contains(name)).collect();
+    let bonds: BTreeSet<&InterfaceName> = reported.iter().filter(|one| !one.bridge).map(|one| &one.name).collect();
+    let ports = interfaces.by_name.values().filter(|one| one.controller.as_ref().is_some_and(|of| bonds.contains(of)));
+    reported.iter().copied().chain(ports).filter_map(|interface| interface.mac).collect()
 }
 
 fn named_interfaces(snapshot: &Snapshot) -> BTreeSet<&InterfaceName> {
     snapshot.eips.values().flat_map(|eip| eip.named_interfaces()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::site::interface;
+
+    #[test]
+    fn ports_of_a_bond_have_reported_macs_and_those_of_a_bridge_do_not() {
+        let with = |name, last, prefixes: &[&str], controller: Option<&str>| Interface {
+            mac: Some(MacAddr([2, 0, 0, 0, 0, last])),
+            controller: controller.map(Into::into),
+            bridge: name == "cni0",
+            ..interface(name, prefixes)
+        };
+        let all = [
+            with("bond0", 1, &["192.0.2.1/24"], None),
+            with("eth1", 2, &[], Some("bond0")),
+            with("cni0", 3, &["10.244.0.1/24"], None),
+            with("veth0", 4, &[], Some("cni0")),
+        ];
+        let interfaces = Interfaces { by_name: all.into_iter().map(|one| (one.name.clone(), one)).collect() };
+        assert_eq!(own_macs(&interfaces, &BTreeSet::new()).iter().map(|mac| mac.0[5]).collect::<Vec<_>>(), [1, 2, 3]);
+    }
 }

@@ -13,7 +13,7 @@ use std::net::IpAddr;
 
 use ironlb_model::{
     AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, NodeName, Outage, Pool, Prefix, Rejected,
-    Replies, RoutingNumbers, Rules, Snapshot, SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
+    Replies, RoutingNumbers, Rules, SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
 };
 
 pub use self::dead_nodes::{DeadNodes, LostNodes};
@@ -22,7 +22,7 @@ pub use self::probes::NodeProbes;
 use self::ring::Rings;
 use crate::forwarding::other_proxy;
 use crate::vips::{Vip, vips};
-use crate::{Memory, Step, WithholdCause};
+use crate::{Memory, Snapshot, Step, WithholdCause};
 
 /// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further
 /// addresses reject nothing, or stay silent. Chosen: five for each of 10,000 Services.

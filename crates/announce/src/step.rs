@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ironlb_model::{NodeName, Snapshot, Timestamp};
+use ironlb_model::{NodeName, Timestamp};
 
 use crate::decide::decide_on;
 use crate::owners::Owners;
 use crate::vips::{Vip, vips};
-use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, health, kube_proxy};
+use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
 
 /// One decision of a speaker.
 #[derive(Debug, Clone, PartialEq)]

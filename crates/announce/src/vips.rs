@@ -7,10 +7,10 @@ use std::sync::Arc;
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
     ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, IpFamily, NodeName, Pools, Port, Reason,
-    Service, Snapshot, is_subnet,
+    Service, is_subnet,
 };
 
-use crate::{Memory, WithholdCause};
+use crate::{Memory, Snapshot, WithholdCause};
 
 /// A Service and its endpoints.
 pub(crate) type Served<'a> = (&'a Service, Option<&'a Endpoints>);
@@ -235,8 +235,8 @@ mod tests {
         let mut site = site(2, 1);
         edit_eip(&mut site, |eip| eip.node_addresses = [vip(0)].into());
         assert_eq!(vips(&site, &Memory::default()).len(), 1);
-        let report = ironlb_model::SpeakerReport { other_addresses: vec![vip(0)], ..Default::default() };
-        site.speakers.insert(crate::site::node_name(1), Arc::new(report.trimmed()));
+        let report = ironlb_model::SpeakerSummary { other_addresses: vec![vip(0)], ..Default::default() };
+        site.speakers.insert(crate::site::node_name(1), Arc::new(report));
         assert!(vips(&site, &Memory::default()).is_empty());
         // Without the setting, a report stops no address.
         edit_eip(&mut site, |eip| eip.node_addresses.clear());

@@ -28,6 +28,7 @@ pub mod eip;
 mod limits;
 pub mod rules;
 pub mod speaker;
+mod summary;
 
 pub use asn::Asn;
 pub use bgp_conf::{BgpConf, BgpConfSpec, BgpConfStatus, GracefulRestart, NodeConfStatus};
@@ -38,6 +39,7 @@ pub use ironlb_model::well_known as names;
 pub use eip::{Eip, EipBgp, EipLayer2, EipSpec, EipStatus, Protocol, Quota, Reservation};
 pub use speaker::{
     BlockedPath, OwnedVip, Speaker, SpeakerBfd, SpeakerBgp, SpeakerForwarding, SpeakerHellos, SpeakerInterface,
-    SpeakerLayer2, SpeakerListener, SpeakerSession, SpeakerSessionFamily, SpeakerSpec, SpeakerStatus, SpeakerSummary,
-    UnusableGateway, VipConflict, WithheldVip,
+    SpeakerLayer2, SpeakerListener, SpeakerSession, SpeakerSessionFamily, SpeakerSpec, SpeakerStatus, UnusableGateway,
+    VipConflict, WithheldVip,
 };
+pub use summary::{SpeakerSummary, SummaryInterface, SummarySession, SummaryStatus};

@@ -1,7 +1,5 @@
 //! Kind `Speaker`: what the speaker of one node sees and does. Named after the node and written by that speaker. The
 //! controller only marks a report as expired.
-//!
-//! Kind `SpeakerSummary` has the part that other speakers need (`docs/design/watches-and-writes.md`).
 
 use ironlb_model::MAX_CONFLICTS;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -22,14 +20,15 @@ pub const MAX_WITHHELD: usize = 100;
 
 // The limits of the other lists. Chosen: more than a large node has.
 const MAX_NAMED: usize = ironlb_model::LanReport::MAX_NAMED;
-const MAX_INTERFACES: usize = ironlb_model::SpeakerReport::MAX_INTERFACES;
-const MAX_PREFIXES: usize = 256;
-const MAX_ALTERNATIVE_NAMES: usize = 8;
-const MAX_GATEWAYS: usize = 32;
+pub(crate) const MAX_INTERFACES: usize = ironlb_model::SpeakerReport::MAX_INTERFACES;
+pub(crate) const MAX_MACS: usize = 2 * MAX_INTERFACES;
+pub(crate) const MAX_PREFIXES: usize = 256;
+pub(crate) const MAX_ALTERNATIVE_NAMES: usize = 8;
+pub(crate) const MAX_GATEWAYS: usize = 32;
 const MAX_LISTENERS: usize = 64;
-const MAX_SESSIONS: usize = 1000;
-const MAX_FAMILIES: usize = 2;
-const MAX_PATHS: usize = ironlb_model::SpeakerReport::MAX_PATHS;
+pub(crate) const MAX_SESSIONS: usize = 1000;
+pub(crate) const MAX_FAMILIES: usize = 2;
+pub(crate) const MAX_PATHS: usize = ironlb_model::SpeakerReport::MAX_PATHS;
 const MAX_LOOPING: usize = 100;
 const MAX_CONDITIONS: usize = 16;
 
@@ -56,22 +55,6 @@ const KEPT_PREFIXES: usize = ironlb_model::SpeakerReport::KEPT_PREFIXES;
 )]
 pub struct SpeakerSpec {}
 
-/// A SpeakerSummary has only a status.
-#[derive(CustomResource, Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
-#[kube(
-    group = "ironlb.io",
-    version = "v1alpha1",
-    kind = "SpeakerSummary",
-    plural = "speakersummaries",
-    singular = "speakersummary",
-    no_spec,
-    status = "SpeakerStatus",
-    derive = "PartialEq",
-    derive = "Default",
-    doc = "The fields of a Speaker that other speakers watch. It is internal to ironlb; read the Speaker instead."
-)]
-pub struct SpeakerSummarySpec {}
-
 /// The speaker's report. It is updated after a change, at most every few seconds.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -91,6 +74,9 @@ pub struct SpeakerStatus {
     /// The node's network interfaces.
     #[schemars(extend("maxItems" = MAX_INTERFACES))]
     pub interfaces: Option<Vec<SpeakerInterface>>,
+    /// The MAC addresses of these interfaces, and of the ports of bonds.
+    #[schemars(extend("maxItems" = MAX_MACS))]
+    pub macs: Option<Vec<String>>,
     /// The node's addresses on interfaces that cannot answer ARP, such as `lo` or a tunnel. The addresses of
     /// `kube-ipvs0` are left out.
     #[schemars(extend("maxItems" = ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES))]
@@ -147,32 +133,14 @@ impl SpeakerStatus {
             interfaces.sort_by_key(|interface| interface.hellos.is_none());
         }
 
-        let mut longest = MAX_OWNED;
-        loop {
-            self.cut_lists(longest);
-            if longest == 0 || serde_json::to_vec(&self).is_ok_and(|text| text.len() <= MAX_BYTES) {
-                return self;
-            }
-            longest /= 2;
-        }
+        shrink(self, Self::cut_lists)
     }
 
     /// Cuts each list to its limit, and those that can be large to `longest`.
     fn cut_lists(&mut self, longest: usize) {
-        fn cut<T>(list: &mut Option<Vec<T>>, limit: usize) {
-            if let Some(list) = list {
-                list.truncate(limit);
-            }
-        }
-
         cut(&mut self.interfaces, MAX_INTERFACES);
         for interface in self.interfaces.iter_mut().flatten() {
-            let limit = longest.clamp(KEPT_PREFIXES, MAX_PREFIXES);
-            if let Some(prefixes) = interface.prefixes.as_mut().filter(|all| all.len() > limit) {
-                // Host prefixes are cut first, because they name no subnet.
-                prefixes.sort_by_key(|prefix| prefix.ends_with(if prefix.contains(':') { "/128" } else { "/32" }));
-                prefixes.truncate(limit);
-            }
+            cut_prefixes(&mut interface.prefixes, longest);
             cut(&mut interface.alternative_names, MAX_ALTERNATIVE_NAMES);
             if let Some(hellos) = &mut interface.hellos {
                 cut(&mut hellos.missing, MAX_NAMED.min(longest));
@@ -180,6 +148,7 @@ impl SpeakerStatus {
             }
         }
 
+        cut(&mut self.macs, MAX_MACS);
         cut(&mut self.other_addresses, ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES);
         cut(&mut self.gateways, MAX_GATEWAYS);
         cut(&mut self.unusable_gateways, MAX_GATEWAYS);
@@ -207,6 +176,33 @@ impl SpeakerStatus {
     }
 }
 
+/// Calls `cut_lists` with ever shorter lengths, until the status is small enough.
+pub(crate) fn shrink<S: Serialize>(mut status: S, cut_lists: fn(&mut S, usize)) -> S {
+    let mut longest = MAX_OWNED;
+    loop {
+        cut_lists(&mut status, longest);
+        if longest == 0 || serde_json::to_vec(&status).is_ok_and(|text| text.len() <= MAX_BYTES) {
+            return status;
+        }
+        longest /= 2;
+    }
+}
+
+pub(crate) fn cut<T>(list: &mut Option<Vec<T>>, limit: usize) {
+    if let Some(list) = list {
+        list.truncate(limit);
+    }
+}
+
+pub(crate) fn cut_prefixes(prefixes: &mut Option<Vec<String>>, longest: usize) {
+    let limit = longest.clamp(KEPT_PREFIXES, MAX_PREFIXES);
+    if let Some(prefixes) = prefixes.as_mut().filter(|all| all.len() > limit) {
+        // Host prefixes are cut first, because they name no subnet.
+        prefixes.sort_by_key(|prefix| prefix.ends_with(if prefix.contains(':') { "/128" } else { "/32" }));
+        prefixes.truncate(limit);
+    }
+}
+
 /// A network interface of the node.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -217,8 +213,6 @@ pub struct SpeakerInterface {
     /// The alternative names of the interface (`ip link property`).
     #[schemars(extend("maxItems" = MAX_ALTERNATIVE_NAMES))]
     pub alternative_names: Option<Vec<String>>,
-    /// The MAC address, such as `02:00:00:00:00:01`.
-    pub mac: Option<String>,
     /// True if the interface is up and has a carrier.
     pub up: Option<bool>,
     /// The addresses of the interface with their prefix length, such as `192.0.2.1/24`.
@@ -464,6 +458,8 @@ pub struct SpeakerBfd {
 pub struct WithheldVip {
     /// The address.
     pub vip: String,
+    /// Set if the address is announced, but not for this one of its Services, as `namespace/name`.
+    pub service: Option<String>,
     /// The reason, as in the condition `ironlb.io/Announced` of a Service.
     pub reason: Option<String>,
     /// A human-readable explanation of the reason.

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use ironlb_ipam::{Verdict, Vip};
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    Condition, ConditionStatus, Eip, EipName, InterfaceName, IpFamily, NodeName, Reason, Record, Severity, ShortVec,
-    Snapshot, SpeakerReport, WithheldVip, is_same_lan,
+    Condition, ConditionStatus, Eip, EipName, InterfaceName, IpFamily, NodeName, Reason, Record, ServiceId, Severity,
+    ShortVec, Snapshot, SpeakerReport, WithheldVip, is_same_lan,
 };
 
 use crate::causes::{Causes, Found};
@@ -60,6 +60,8 @@ pub struct Announcers<'a> {
     limited: BTreeMap<&'a EipName, &'a BTreeSet<String>>,
     /// Sorted by vip, then node.
     withheld: Vec<Withholding<'a>>,
+    /// The Services that an announced vip does not serve.
+    unserved: BTreeMap<(IpAddr, &'a ServiceId), Vec<Withholding<'a>>>,
     /// A node whose report does not list all its vips.
     truncated_node: Option<&'a NodeName>,
     /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare
@@ -104,6 +106,7 @@ impl<'a> Announcers<'a> {
             advertised: BTreeSet::new(),
             limited: snapshot.eips.values().filter_map(|eip| Some((&eip.name, eip.routes.peers.as_ref()?))).collect(),
             withheld: Vec::new(),
+            unserved: BTreeMap::new(),
             truncated_node: None,
             may_omit_new_vips: false,
             expired: BTreeMap::new(),
@@ -131,7 +134,12 @@ impl<'a> Announcers<'a> {
         self.current.push(report);
         self.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
         self.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
-        self.withheld.extend(report.withheld.iter().map(|why| Withholding { node, why }));
+        for why in &report.withheld {
+            match &why.service {
+                Some(service) => self.unserved.entry((why.vip, service)).or_default().push(Withholding { node, why }),
+                None => self.withheld.push(Withholding { node, why }),
+            }
+        }
         // Most nodes advertise the same vips, and a comparison is faster than the inserts.
         if self.advertised != report.bgp.advertised {
             self.advertised.extend(&report.bgp.advertised);
@@ -149,14 +157,14 @@ impl<'a> Announcers<'a> {
     }
 
     /// The condition of a Service with these vips. `None` if it has no vip.
-    pub(crate) fn condition(&self, verdict: &Verdict) -> Option<Condition> {
+    pub(crate) fn condition(&self, service: &ServiceId, verdict: &Verdict) -> Option<Condition> {
         if let [vip] = verdict.vips.as_slice() {
-            let VipFinding { status, reason, message } = self.finding(vip);
+            let VipFinding { status, reason, message } = self.finding_for(vip, service);
             return Some(condition(ANNOUNCED, status, reason, message));
         }
 
         let findings: Vec<(IpAddr, VipFinding<'_>)> =
-            verdict.vips.iter().map(|vip| (vip.address, self.finding(vip))).collect();
+            verdict.vips.iter().map(|vip| (vip.address, self.finding_for(vip, service))).collect();
         let (_, worst) = findings.iter().min_by_key(|(_, finding)| finding.rank())?;
         let text = joined(findings.iter().map(|(vip, finding)| format!("{vip}: {}", finding.message)), "; ");
         Some(condition(ANNOUNCED, worst.status, worst.reason, text))
@@ -235,8 +243,25 @@ impl<'a> Announcers<'a> {
         all.filter(move |one| !is_both || WithheldVip::is_of_bgp(&one.why.reason) == (protocol == Protocol::Bgp))
     }
 
-    /// What the condition says about this vip.
-    pub(crate) fn finding(&self, vip: &Vip) -> VipFinding<'a> {
+    /// What the condition of this Service says about the vip.
+    pub(crate) fn finding_for(&self, vip: &Vip, service: &ServiceId) -> VipFinding<'a> {
+        let finding = self.finding(vip);
+        let Some(reports) = self.unserved.get(&(vip.address, service)) else { return finding };
+
+        // The report of a dead owner expires only after 40 s.
+        let owners = of_vip(&self.answering, vip.address, |(vip, ..)| *vip);
+        let is_current =
+            |one: &&Withholding<'_>| self.is_advertised(vip) || owners.iter().any(|(_, owner, _)| *owner == one.node);
+        match reports.iter().find(is_current) {
+            Some(report) if finding.status == ConditionStatus::True => {
+                found(ConditionStatus::False, Reason::NoLocalEndpoint, report.why.message.clone())
+            }
+            _ => finding,
+        }
+    }
+
+    /// The state of the vip for all its Services.
+    fn finding(&self, vip: &Vip) -> VipFinding<'a> {
         if let Some((node, is_alive)) = self.causes.node_with(vip) {
             return on_node(node, is_alive);
         }

@@ -85,7 +85,7 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
     let mut by_address: BTreeMap<IpAddr, Vec<Target>> = BTreeMap::new();
     for entry in plan(snapshot, &visible_overlay(snapshot)).services {
         for vip in &entry.verdict.vips {
-            if !should_answer(vip, &announcers) {
+            if !should_answer(vip, &entry.service.id, &announcers) {
                 continue;
             }
 
@@ -125,11 +125,11 @@ fn targets_of_vip(
 }
 
 /// True if ironlb knows no reason why a connection to this vip would fail.
-fn should_answer(vip: &Vip, announcers: &Announcers<'_>) -> bool {
+fn should_answer(vip: &Vip, service: &ServiceId, announcers: &Announcers<'_>) -> bool {
     if vip.is_new {
         return false;
     }
-    let found = announcers.finding(vip);
+    let found = announcers.finding_for(vip, service);
     // Without a speaker the cause is known, and a failed connection would only add a wrong one.
     found.status != ConditionStatus::False && found.reason != Reason::SpeakerNotReady
 }

@@ -129,7 +129,7 @@ fn is_written(vip: &Vip, service: &Service) -> bool {
 }
 
 fn address_state(snapshot: &Snapshot, vip: &Vip, service: &Service, announcers: &Announcers<'_>) -> AddressState {
-    let finding = announcers.finding(vip);
+    let finding = announcers.finding_for(vip, &service.id);
     AddressState {
         address: vip.address,
         service: service.id.clone(),

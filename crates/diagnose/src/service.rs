@@ -25,7 +25,7 @@ pub fn service_conditions(
     let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
 
     let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };
-    (condition(ADDRESS_ASSIGNED, status, verdict.reason().name(), message), announcers.condition(verdict))
+    (condition(ADDRESS_ASSIGNED, status, verdict.reason().name(), message), announcers.condition(&service.id, verdict))
 }
 
 fn describe_vip(vip: &Vip, service: &Service) -> String {

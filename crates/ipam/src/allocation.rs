@@ -1,5 +1,6 @@
 //! One planning run: it tries Eips and takes addresses.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -7,6 +8,7 @@ use ironlb_model::{EipIndex, IpFamily, NodeName, Reason, Service, Snapshot};
 
 use crate::allocatable::{AllocatablePools, nodes_by_address_count};
 use crate::cause::{OtherService, RefusalCause};
+use crate::external_ips::{self, Listers};
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
 use crate::precedence::Precedence;
@@ -53,6 +55,7 @@ pub(crate) struct Allocation<'a> {
     pub(crate) quotas: Quotas<'a>,
     pub(crate) taken: Taken<'a>,
     cursor: FreeCursor,
+    listers: OnceCell<Listers<'a>>,
     /// For each full Eip. Computed once, because thousands of Services may wait for it.
     blockers: BTreeMap<(EipIndex, IpFamily), Blockers>,
 }
@@ -83,6 +86,7 @@ impl<'a> Allocation<'a> {
             quotas: Quotas::new(snapshot, pools, &taken),
             taken,
             cursor: FreeCursor::default(),
+            listers: OnceCell::new(),
             blockers: BTreeMap::new(),
         };
 
@@ -238,6 +242,20 @@ impl<'a> Allocation<'a> {
         // Another Service that shared the address may have it back already.
         let shared = self.allocate_requested(service, need).or_else(|| self.allocate_shared(service, need));
         shared.filter(|result| matches!(result, Ok((address, _)) if *address == old))
+    }
+
+    /// The first entry of `spec.externalIPs` that the Service would get by a request. An entry never shares an address.
+    pub(crate) fn allocate_listed(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+        if !external_ips::are_requests(service) || need.remembered.is_some() {
+            return None;
+        }
+        let listers = self.listers.get_or_init(|| external_ips::listers(self.snapshot));
+        let is_free = |address: &IpAddr| {
+            let is_only_lister = listers.get(address) == Some(&Some(&service.id));
+            is_only_lister && self.taken.is_free(*address) && !self.taken.is_blocked(*address)
+        };
+        let entries = service.external_ips.iter().copied().filter(|address| IpFamily::of(*address) == need.family);
+        entries.filter(is_free).map(|address| self.allocate_address(service, need, address)).find(Result::is_ok)
     }
 
     /// The lowest free address that is reserved for the Service.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
-use ironlb_model::well_known::annotation::{ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
+use ironlb_model::well_known::annotation::{ADDRESSES, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
 use ironlb_model::{
     Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port, Product, Reason,
     RequestSource, Service, ServiceId, Sharing, Transport,
@@ -149,6 +149,10 @@ pub enum RefusalCause {
     ExternalIpTaken { address: IpAddr, by: OtherService },
     /// The Service lists an address of an Eip in `spec.externalIPs`, and requests no address.
     ExternalIpNotAnnounced { address: IpAddr, eip: EipName },
+    /// The Service has `loadBalancerSourceRanges`, and lists an address of an Eip in `spec.externalIPs`.
+    ExternalIpWithSourceRanges { address: IpAddr },
+    /// Calico's annotation requests this address, and the Service does not have it.
+    CalicoRequest { address: IpAddr },
     /// The Service wants addresses of two families and got none of this family.
     SecondFamilyMissing { family: IpFamily, because: Box<Self> },
 }
@@ -190,7 +194,9 @@ impl RefusalCause {
             Self::HeldInOtherEip { .. }
             | Self::RequestIgnored { .. }
             | Self::RequestsDisagree { .. }
-            | Self::ExternalIpNotAnnounced { .. } => Reason::RequestIgnored,
+            | Self::ExternalIpNotAnnounced { .. }
+            | Self::ExternalIpWithSourceRanges { .. }
+            | Self::CalicoRequest { .. } => Reason::RequestIgnored,
             Self::HeldAgainstReservation { .. } => Reason::ReservationHeld,
             Self::HeldByOlderRule { .. } => Reason::ConflictingRequests,
             Self::SharedClash { .. } => Reason::PortConflict,
@@ -254,6 +260,9 @@ impl RefusalCause {
 
 const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address in spec.address of the Eip and set \
     spec.allowNodeAddresses: true (see docs/eip.md for the risks)";
+
+const SHARE_NODES: &str = "put both Services into one namespace and give them the same annotation \
+    ironlb.io/sharing-key, use externalTrafficPolicy Cluster for both, or request another address";
 
 impl fmt::Display for RefusalCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -404,8 +413,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharingWouldMoveOwner { address, by } => write!(
                 f,
-                "{by} has the requested address {address}, and sharing could change which node announces it; give both \
-                 Services the same externalTrafficPolicy (and for Local the same selector), or request another address"
+                "{by} has the requested address {address}, and sharing could change which node announces it; {SHARE_NODES}"
             ),
             Self::HeldByOther { address, by: Some(other), .. } if other.product == Product::ServiceLb => write!(
                 f,
@@ -533,11 +541,9 @@ impl fmt::Display for RefusalCause {
                  or request another address",
                 PortText(*port, with)
             ),
-            Self::SharedClash { address, with, port: None } => write!(
-                f,
-                "{with} also has {address}, and the two cannot share it; give both Services the same \
-                 externalTrafficPolicy (and for Local the same selector), or request another address"
-            ),
+            Self::SharedClash { address, with, port: None } => {
+                write!(f, "{with} also has {address}, and the two cannot share it; {SHARE_NODES}")
+            }
             Self::SharedByOlderRule { address, with } => write!(
                 f,
                 "{with} also has {address}, which the current rules would not allow, but both keep the address; give \
@@ -556,8 +562,20 @@ impl fmt::Display for RefusalCause {
             ),
             Self::ExternalIpNotAnnounced { address, eip } => write!(
                 f,
-                "spec.externalIPs lists {address} of Eip {eip}, but that is not a request, so ironlb does not announce \
-                 {address}; to get it, set annotation {ADDRESSES}: {address} and remove the entry"
+                "spec.externalIPs lists {address} of Eip {eip}, but ironlb does not announce it, because an entry \
+                 counts only for the first address of a Service, and only if it can be allocated; to get it, set \
+                 annotation {ADDRESSES}: {address}"
+            ),
+            Self::ExternalIpWithSourceRanges { address } => write!(
+                f,
+                "spec.externalIPs lists {address}, and kube-proxy may not apply loadBalancerSourceRanges to such an \
+                 entry, so it is not a request and any client may get through; remove the entry, and request the \
+                 address with annotation {ADDRESSES}: {address}"
+            ),
+            Self::CalicoRequest { address } => write!(
+                f,
+                "annotation {CALICO_ADDRESSES} requests {address}, but ironlb does not apply this annotation; to get \
+                 the address, set annotation {ADDRESSES}: {address}"
             ),
             Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
         }

@@ -1,17 +1,23 @@
 //! The only case in which the edit of an Eip moves addresses: the user corrects a Layer 2 range from outside the
 //! subnets of the nodes to inside them.
 //!
-//! This is decided once. A Service that stays gets the reason `AddressNotInEip`, and is never considered again. The
+//! The move waits a moment, because the same `kubectl apply` may create another Eip for the old range.
+//!
+//! It is decided once. A Service that stays gets the reason `AddressNotInEip`, and is never considered again. The
 //! reason is in the status, so it outlasts the controller and `kubectl replace`, and no tenant can change it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
-use ironlb_model::{AddressRange, Eip, EipIndex, InterfaceChoice, ObjectRef, Pool, Pools, Reason, Service, Snapshot};
+use ironlb_model::{
+    AddressRange, Eip, EipIndex, EipName, InterfaceChoice, ObjectRef, Pool, Pools, Reason, Service, Snapshot, Timestamp,
+};
 
 use crate::allocation::Allocation;
 use crate::cause::RefusalCause;
 use crate::keep::{Need, refusal_if_served_by_other};
+use crate::plan::Plan;
 use crate::sharers::has_reason;
 use crate::verdict::{ServiceVerdict, Verdict};
 
@@ -26,20 +32,55 @@ const WAS_IN_EIP: [Reason; 6] = [
     Reason::ExternalIpConflict,
 ];
 
-/// Replaces the addresses that have just left a corrected range. `displaced` has positions in `services`.
-pub(crate) fn move_addresses(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict], displaced: &[usize]) {
+/// Chosen: `kubectl apply` and GitOps tools write hundreds of objects in this time.
+const MOVES_AFTER: Duration = Duration::from_secs(20);
+
+/// When each address of [`Plan::corrections`] may move. For a new leader, the wait begins again.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CorrectionWaits(BTreeMap<IpAddr, Timestamp>);
+
+impl CorrectionWaits {
+    /// The value of [`Overlay::settled`](crate::Overlay::settled).
+    #[must_use]
+    pub fn settled(&self, now: Timestamp) -> BTreeSet<IpAddr> {
+        self.0.iter().filter(|(_, end)| **end <= now).map(|(address, _)| *address).collect()
+    }
+
+    /// Begins the new waits of this plan, and forgets the others. Returns the time at which the next one ends.
+    pub fn start_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+        self.0.retain(|address, _| plan.corrections.contains_key(address));
+        for address in plan.corrections.keys() {
+            self.0.entry(*address).or_insert(now + MOVES_AFTER);
+        }
+        self.0.values().copied().filter(|end| *end > now).min()
+    }
+}
+
+/// Replaces the addresses that have left a corrected range, and returns [`Plan::corrections`]. `displaced` has positions
+/// in `services`.
+pub(crate) fn move_addresses(
+    allocation: &mut Allocation<'_>,
+    services: &mut [ServiceVerdict],
+    displaced: &[usize],
+) -> BTreeMap<IpAddr, EipName> {
+    let mut corrections = BTreeMap::new();
     let outside = addresses_outside(allocation.pools, services, displaced);
     if outside.is_empty() {
-        return;
+        return corrections;
     }
-    let Some(subnets) = NodeSubnets::new(allocation.snapshot) else { return };
+    let Some(subnets) = NodeSubnets::new(allocation.snapshot) else { return corrections };
     let corrected = corrected_eips(allocation.snapshot, allocation.pools, &subnets);
 
     for (address, eip) in outside {
-        if corrected.contains(&eip) && !subnets.known.contains(address) {
-            move_together(allocation, services, address, eip);
+        if !corrected.contains(&eip) || subnets.known.contains(address) {
+            continue;
+        }
+        let may_move = move_together(allocation, services, address, eip);
+        if may_move {
+            corrections.insert(address, allocation.precedence.name(eip));
         }
     }
+    corrections
 }
 
 /// The held addresses that no Eip has in its spec, each with the Eip that had it.
@@ -122,31 +163,43 @@ fn is_valid(eip: &Eip, snapshot: &Snapshot) -> bool {
     !snapshot.issues.iter().any(|issue| issue.object == object && issue.reason.reason() == Reason::InvalidField)
 }
 
-/// Gives all holders of `old` one new address, or none of them.
-fn move_together(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict], old: IpAddr, eip: EipIndex) {
+/// Gives all holders of `old` one new address, or none of them. Returns false if they stay.
+fn move_together(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict], old: IpAddr, eip: EipIndex) -> bool {
     let holders = holders(allocation, services, old);
     if !holders.iter().all(|holder| may_move(holder.service, allocation.snapshot)) {
-        return;
+        return false;
     }
 
     // The write in flight may be the decision to stay, so the other holders wait for it.
     if holders.iter().any(|holder| services[holder.index].verdict.in_flight) {
-        for holder in holders {
-            services[holder.index].verdict.in_flight = true;
-        }
-        return;
+        postpone(&holders, services);
+        return true;
     }
     if holders.iter().any(|holder| has_obstacle(&services[holder.index].verdict, old)) {
-        return;
+        return false;
     }
 
     let need = Need::instead_of(old);
-    let Some(new) = address_for_all(allocation, &holders, &need, eip) else { return };
+    let Some(new) = address_for_all(allocation, &holders, &need, eip) else { return false };
+    if !allocation.overlay.settled.contains(&old) {
+        allocation.taken.block(new);
+        postpone(&holders, services);
+        return true;
+    }
+
     for Holder { service, index } in holders {
         let verdict = &mut services[index].verdict;
         verdict.vips.push(allocation.take(service, new, eip, &need));
         verdict.release(&[old]);
         verdict.corrected.push(old);
+    }
+    true
+}
+
+/// Any write would record that these Services stay.
+fn postpone(holders: &[Holder<'_>], services: &mut [ServiceVerdict]) {
+    for holder in holders {
+        services[holder.index].verdict.in_flight = true;
     }
 }
 
@@ -172,6 +225,7 @@ fn holders<'a>(allocation: &Allocation<'a>, services: &[ServiceVerdict], address
 fn may_move(service: &Service, snapshot: &Snapshot) -> bool {
     let has_ignored_request = service.details.as_ref().is_some_and(|details| details.ignored.is_some());
     service.requested.is_empty()
+        && !service.addresses().any(|held| service.external_ips.contains(&held))
         && !has_ignored_request
         && refusal_if_served_by_other(service, snapshot).is_none()
         && WAS_IN_EIP.iter().any(|reason| has_reason(service, *reason))

@@ -1,12 +1,37 @@
-//! Notes about entries in `spec.externalIPs`. `in_use.rs` decides which entries block an address.
+//! Which entries in `spec.externalIPs` are requests, and notes about the others. `in_use.rs` decides which entries
+//! block an address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::Pools;
+use ironlb_model::{Pools, Service, ServiceId, Snapshot};
 
 use crate::cause::{OtherService, RefusalCause};
 use crate::verdict::ServiceVerdict;
+
+/// True if the entries of this Service count as requests. Envoy Gateway writes the `addresses` of a Gateway there.
+///
+/// They never change an address that the Service has or had. kube-proxy may not apply source ranges to them.
+pub(crate) fn are_requests(service: &Service) -> bool {
+    !service.external_ips.is_empty()
+        && service.addresses().next().is_none()
+        && service.record.all().next().is_none()
+        && service.requested.is_empty()
+        && service.source_ranges.is_none()
+}
+
+/// For each entry: the Service that lists it, or `None` if several do.
+pub(crate) type Listers<'a> = BTreeMap<IpAddr, Option<&'a ServiceId>>;
+
+pub(crate) fn listers(snapshot: &Snapshot) -> Listers<'_> {
+    let mut listers = Listers::new();
+    for (id, service) in &snapshot.services {
+        for address in &service.external_ips {
+            listers.entry(*address).or_insert(Some(id)).take_if(|first| *first != id);
+        }
+    }
+    listers
+}
 
 /// Adds notes about the entries of the Services at the positions `listing`. A Service gets each kind of note once,
 /// however long the lists are.
@@ -27,7 +52,8 @@ pub(crate) fn add_notes(services: &mut [ServiceVerdict], listing: &[usize], pool
 
         if services[lister].verdict.ours.is_ok() {
             let taken = find_taken_entry(&services[lister], services, &holders);
-            let unannounced = find_unannounced_entry(&services[lister], &holders, pools);
+            let unannounced = find_unrestricted_entry(&services[lister], &holders, pools)
+                .or_else(|| find_unannounced_entry(&services[lister], &holders, pools));
             services[lister].verdict.notes.extend(taken);
             services[lister].verdict.notes.extend(unannounced);
         }
@@ -53,6 +79,14 @@ fn find_taken_entry(lister: &ServiceVerdict, services: &[ServiceVerdict], holder
     let holder = *holders[&address].first()?;
     let by = OtherService::new(services[holder].service.id.clone(), &lister.service);
     Some(RefusalCause::ExternalIpTaken { address, by })
+}
+
+/// The note about the first entry that escapes the source ranges: a vip of the Service, or a free address of an Eip.
+fn find_unrestricted_entry(lister: &ServiceVerdict, holders: &Holders, pools: &Pools<'_>) -> Option<RefusalCause> {
+    lister.service.source_ranges.as_ref()?;
+    let own = lister.verdict.addresses().filter(|address| lister.service.external_ips.contains(address));
+    let free = foreign_entries(lister).filter(|entry| !holders.contains_key(entry) && pools.spanning(*entry).is_some());
+    own.chain(free).next().map(|address| RefusalCause::ExternalIpWithSourceRanges { address })
 }
 
 /// The note about the first entry that the user may have meant as a request: an address of an Eip without a holder.

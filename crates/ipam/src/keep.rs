@@ -32,6 +32,8 @@ pub(crate) enum Pass {
     Requested,
     /// The address that the Service held before its status was lost.
     Remembered,
+    /// An entry of `spec.externalIPs`. It is the weakest request, so it takes no address that a Service gets back.
+    Listed,
     /// An address that is reserved for the Service.
     Reserved,
     Any,
@@ -297,6 +299,13 @@ impl Draft<'_> {
         }
         if let Some((counts, ignored)) = details.disagreement {
             self.verdict.notes.push(RefusalCause::RequestsDisagree { counts, ignored });
+        }
+
+        let is_met = |address: &IpAddr| {
+            self.service.requested.contains(address) || self.verdict.addresses().any(|held| held == *address)
+        };
+        if let Some(address) = details.of_calico.iter().copied().find(|address| !is_met(address)) {
+            self.verdict.notes.push(RefusalCause::CalicoRequest { address });
         }
     }
 

@@ -61,6 +61,7 @@ pub use allocatable::AllocatablePools;
 pub use binding::by_priority;
 pub use cause::{OtherService, RefusalCause};
 pub use conflict::{ConflictMemory, reported_conflicts};
+pub use corrected::CorrectionWaits;
 pub use in_use::User;
 pub use keep::is_held;
 pub use overlay::{AddressConflict, Overlay};

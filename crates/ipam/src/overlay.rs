@@ -24,6 +24,8 @@ pub struct Overlay {
     pub conflicts: BTreeMap<IpAddr, AddressConflict>,
     /// Restored Services that have waited long enough for the Eip of their old address.
     pub waited: BTreeSet<ServiceId>,
+    /// The addresses that left a corrected range long enough ago. No other Eip has come for them.
+    pub settled: BTreeSet<IpAddr>,
 }
 
 /// A host outside the cluster uses an address of an Eip.

@@ -1,8 +1,10 @@
 //! Which Service gets which vip from which Eip.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapshot, WallTime};
+use ironlb_model::{EipName, FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapshot, WallTime};
 
 use crate::allocatable::AllocatablePools;
 use crate::allocation::{Allocation, AllocationResult, Observer};
@@ -19,6 +21,8 @@ use crate::{corrected, displaced, external_ips};
 pub struct Plan {
     /// In the order of namespace and name.
     pub services: Vec<ServiceVerdict>,
+    /// The addresses that have left a corrected range, and move when they are in [`Overlay::settled`]. Each has its Eip.
+    pub corrections: BTreeMap<IpAddr, EipName>,
 }
 
 impl Plan {
@@ -58,18 +62,21 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     if drafts.has_remembered {
         drafts.run_pass(Pass::Remembered, Allocation::allocate_remembered, &mut allocation, observer);
     }
+    if !drafts.with_external_ips.is_empty() {
+        drafts.run_pass(Pass::Listed, Allocation::allocate_listed, &mut allocation, observer);
+    }
     if !reserved.is_empty() {
         drafts.run_pass(Pass::Reserved, Allocation::allocate_reserved, &mut allocation, observer);
     }
     // A Service of a corrected range has only this chance, so it comes before those that wait for any address.
-    corrected::move_addresses(&mut allocation, &mut drafts.services, &drafts.with_displaced);
+    let corrections = corrected::move_addresses(&mut allocation, &mut drafts.services, &drafts.with_displaced);
     // Must be the last pass, because it also completes the verdicts.
     drafts.run_pass(Pass::Any, Allocation::allocate_any, &mut allocation, observer);
 
     external_ips::add_notes(&mut drafts.services, &drafts.with_external_ips, &pools);
     observer.on_end(&mut allocation);
     displaced::advise(allocation, &mut drafts.services, &drafts.with_displaced);
-    Plan { services: drafts.services }
+    Plan { services: drafts.services, corrections }
 }
 
 /// The verdicts so far, and the Services that each later step needs.

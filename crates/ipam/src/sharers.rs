@@ -4,10 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::well_known::annotation::{ADDRESSES, WANTED_ADDRESS};
-use ironlb_model::{
-    ADDRESS_ASSIGNED, OptIn, Port, Reason, RequestSource, Service, ServiceId, Settings, TrafficPolicy, WallTime,
-};
+use ironlb_model::{ADDRESS_ASSIGNED, Port, Reason, Service, ServiceId, Settings, TrafficPolicy, WallTime};
 
 use crate::selection::check_ours;
 
@@ -27,7 +24,8 @@ pub(crate) const COMPARED: usize = 16;
 /// address, so a plan cannot compare all pairs.
 ///
 /// Of the holders after the first [`COMPARED`], some stand for all: if a Service cannot share with a holder, it cannot
-/// share with one of [`Sharers::compared_with`].
+/// share with one of [`Sharers::compared_with`]. That also holds for the rule about nodes: either all holders have the
+/// same nodes, or all have given the same consent.
 #[derive(Debug, Default)]
 pub(crate) struct Sharers<'a> {
     ids: BTreeSet<&'a ServiceId>,
@@ -74,7 +72,7 @@ impl<'a> Sharers<'a> {
         let is_counterexample_by_rule = [
             check_ours(service, settings).is_err(),
             !service.requested.contains(&address),
-            !offers_without_key(service),
+            !service.offers_without_key(),
             service.sharing_key() != first.sharing_key(),
             service.id.namespace != first.id.namespace,
             !have_same_nodes(service, first),
@@ -103,18 +101,6 @@ impl<'a> Sharers<'a> {
         let holders = self.always_compared.iter().chain(self.counterexamples.iter().flatten());
         holders.copied().filter(is_other).chain(same_port)
     }
-}
-
-/// True if the Service shares its address without a sharing key.
-///
-/// OpenELB lets all Services that request an address share it. The annotations of ironlb, MetalLB and Cilium need a key
-/// for that.
-pub(crate) fn offers_without_key(service: &Service) -> bool {
-    let source = service.request_source.and_then(RequestSource::annotation);
-    if service.sharing_key().is_some() || source == Some(ADDRESSES) {
-        return false;
-    }
-    service.opt_in == OptIn::OpenElb || source == Some(WANTED_ADDRESS)
 }
 
 /// True if the condition says that no other Service shares the address.

@@ -2,9 +2,8 @@
 //!
 //! Both Services must consent: they request the address, or have the same sharing key. Otherwise a Service could take
 //! port 80 on the address of a web shop that uses port 443, and get a certificate for the name of the shop. The Eip
-//! must allow that their namespaces share, and the ports must differ. The new Service must not change where the first
-//! one is announced: both have the same traffic policy, and for `Local` the same selector, so that the same nodes have
-//! ready endpoints.
+//! must allow that their namespaces share, and the ports must differ. Services with different traffic policies, or
+//! with `Local` and different pods, change where the other one is announced. So they need [`Service::shares_nodes_with`].
 
 use std::cmp::Ordering;
 use std::net::IpAddr;
@@ -14,14 +13,14 @@ use ironlb_model::{Port, Reason, Service, ServiceId, Settings, Sharing};
 use crate::allocatable::AllocatablePools;
 use crate::cause::{OtherService, RefusalCause};
 use crate::selection::check_ours;
-use crate::sharers::{has_reason, has_reason_assigned, have_same_nodes, offers_without_key, order};
+use crate::sharers::{has_reason, has_reason_assigned, have_same_nodes, order};
 use crate::taken::Taken;
 
 /// Why two Services cannot share an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Clash {
     Port(Port),
-    /// One Service would change where the other is announced.
+    /// One Service would change where the other is announced, without its consent.
     Owner,
 }
 
@@ -32,7 +31,7 @@ impl Clash {
         if let Some(port) = a.ports.intersection(&b.ports).next() {
             return Some(Self::Port(*port));
         }
-        (!have_same_nodes(a, b)).then_some(Self::Owner)
+        (!have_same_nodes(a, b) && !a.shares_nodes_with(b)).then_some(Self::Owner)
     }
 }
 
@@ -45,14 +44,10 @@ fn lets_share(sharing: Sharing, a: &Service, b: &Service) -> bool {
     }
 }
 
-fn have_same_key(a: &Service, b: &Service) -> bool {
-    a.sharing_key().is_some() && a.sharing_key() == b.sharing_key()
-}
-
 /// True if both Services ask to share this address.
 fn both_consent(a: &Service, b: &Service, address: IpAddr) -> bool {
-    let needs_no_key = a.id.namespace == b.id.namespace || (offers_without_key(a) && offers_without_key(b));
-    have_same_key(a, b) || (needs_no_key && a.requested.contains(&address) && b.requested.contains(&address))
+    let needs_no_key = a.id.namespace == b.id.namespace || (a.offers_without_key() && b.offers_without_key());
+    a.has_same_key(b) || (needs_no_key && a.requested.contains(&address) && b.requested.contains(&address))
 }
 
 /// Error if this Service may not join the Services that hold the address.
@@ -206,7 +201,7 @@ fn must_release(service: &Service, other: &Service, address: IpAddr, clash: Opti
     if service.was_allocated(address) != other.was_allocated(address) {
         // Both may have the address from another load balancer. Then ironlb has only recorded it on one of them so far,
         // or the owner of that one has written the record.
-        let is_inherited = service.record.inherited.contains(&address) || have_same_key(service, other);
+        let is_inherited = service.record.inherited.contains(&address) || service.has_same_key(other);
         return clash.is_some() && other.was_allocated(address) && !is_inherited;
     }
 

@@ -173,6 +173,7 @@ fn find_sought(allocation: &Allocation<'_>, need: &Need, pass: Pass, outcome: &A
         // The Service has not taken the address yet, so another Service holds it.
         (_, Ok((address, _))) if !allocation.taken.is_free(*address) => Sought::Shared(*address),
         (Pass::Remembered, _) => need.remembered.map_or(Sought::Any, Sought::Remembered),
+        (Pass::Listed, Ok((address, _))) => Sought::Requested(*address),
         (Pass::Reserved, Ok((address, _))) => Sought::Reserved(*address),
         _ => Sought::Any,
     }

@@ -65,7 +65,7 @@ pub struct Verdict {
     /// OpenELB wrote on it.
     pub no_longer_ours: bool,
     /// True if the snapshot does not show the last write on this Service yet, or on one that must move together
-    /// with it. Nothing is decided until then.
+    /// with it, or if its move out of a corrected range waits. Nothing is decided until then.
     pub in_flight: bool,
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ironlb_host::clock::now;
-use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Settings, Snapshot, Timestamp};
+use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Settings, Snapshot, SpeakerSummary, Timestamp};
 use kube::Api;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -162,7 +162,6 @@ pub struct Stores {
     /// The policy file and the passwords that BGP objects name.
     references: Option<Arc<References>>,
     with_passwords: bool,
-    is_trimmed: bool,
 }
 
 /// A watch that has not yet finished its first list.
@@ -231,7 +230,6 @@ impl Stores {
             silent_speakers,
             speakers,
             summaries,
-            is_trimmed: scope.is_trimmed,
             signal,
             openelb,
             references,
@@ -301,6 +299,24 @@ impl Stores {
     /// object would look deleted. Also starts to poll the policy and the passwords that the BGP objects name.
     #[must_use]
     pub fn snapshot(&self, settings: &Settings) -> Option<Snapshot> {
+        self.snapshot_with(settings, &self.speakers)
+    }
+
+    /// [`Stores::snapshot`] for a speaker.
+    #[must_use]
+    pub fn snapshot_with_summaries(&self, settings: &Settings) -> Option<Snapshot<SpeakerSummary>> {
+        let mut snapshot = self.snapshot_with(settings, &self.summaries)?;
+        if let Some(silent_speakers) = &self.silent_speakers {
+            silent_speakers.apply(&mut snapshot);
+        }
+        Some(snapshot)
+    }
+
+    fn snapshot_with<K: Kind<Key = NodeName>>(
+        &self,
+        settings: &Settings,
+        reports: &Watched<K>,
+    ) -> Option<Snapshot<K::Value>> {
         // In this order, because only a complete list of the BgpConfs shows whether a policy must be read.
         let has_listed = self.awaited_lists().is_empty();
         self.update_references();
@@ -315,7 +331,7 @@ impl Stores {
         // Speakers keep only Services with an address. The endpoints of others change often and matter to no decision.
         endpoints.retain(|service, _| services.contains_key(service));
 
-        let mut snapshot = Snapshot {
+        Some(Snapshot {
             openelb: found.openelb,
             late_openelb: found.late_openelb,
             other_load_balancers: OtherLoadBalancer::service_lb(&nodes).into_iter().chain(found.others).collect(),
@@ -325,16 +341,12 @@ impl Stores {
             namespaces: self.namespaces.objects(),
             nodes,
             endpoints,
-            speakers: if self.is_trimmed { self.summaries.objects() } else { self.speakers.objects() },
+            speakers: reports.objects(),
             bgp_confs: self.bgp_confs.objects(),
             bgp_peers: self.bgp_peers.objects(),
             policies: self.references.as_ref().map(|references| references.policies()).unwrap_or_default(),
             issues: self.issues(),
-        };
-        if let Some(silent_speakers) = &self.silent_speakers {
-            silent_speakers.apply(&mut snapshot);
-        }
-        Some(snapshot)
+        })
     }
 
     /// The password under a key of a Secret in the namespace of ironlb.

@@ -123,18 +123,17 @@ impl Writer {
     }
 
     /// Writes the whole status of the SpeakerSummary of `node`. Creates the object if it does not exist.
-    pub async fn apply_summary(&self, node: &NodeName, status: &api::SpeakerStatus) -> Outcome {
+    pub async fn apply_summary(&self, node: &NodeName, status: &api::SummaryStatus) -> Outcome {
         speaker::apply::<api::SpeakerSummary>(&self.client, node.as_str(), status).await
     }
 
-    /// Marks the SpeakerSummary and the Speaker of `node` as expired, and replaces their conditions.
+    /// Marks the SpeakerSummary and the Speaker of `node` as expired, and replaces the conditions.
     ///
     /// The rest stays, because a speaker that has only lost the API server still uses its key and its addresses. A
     /// speaker that is back replaces the whole status. The summary comes first, because other nodes may withhold routes
     /// until they read it.
     pub async fn expire_speaker(&self, node: &NodeName) -> Outcome {
-        // A summary has conditions only if its node forged them. The admission policy rejects a write that keeps them.
-        let summary_patch = serde_json::json!({"ready": false, "conditions": null});
+        let summary_patch = serde_json::json!({"ready": false});
         let summary_outcome = self.merge_status::<api::SpeakerSummary>(node, summary_patch).await;
         if !matches!(summary_outcome, Outcome::Written { .. } | Outcome::Gone) {
             return summary_outcome;

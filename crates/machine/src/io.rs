@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, LostNodes, ProxyProbe, Step};
+use ironlb_announce::{Drain, Established, LostNodes, ProxyProbe, Snapshot, Step};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
-    ServiceId, Snapshot, SpeakerReport, Timestamp, WallTime,
+    ServiceId, SpeakerReport, Timestamp, WallTime,
 };
 
 use crate::HandOver;
@@ -179,8 +179,6 @@ pub struct Decision {
 pub struct Report {
     /// What the controller and other speakers read.
     pub shared: SpeakerReport,
-    /// The MAC address of each reported interface.
-    pub macs: BTreeMap<InterfaceName, MacAddr>,
     /// The nodes whose speakers are ready on a LAN of this node, this one included.
     pub members: BTreeSet<NodeName>,
     /// The Service of each listed vip of this node.

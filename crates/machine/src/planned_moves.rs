@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ironlb_announce::PathChecks;
-use ironlb_model::{DrainCause, Node, NodeName, Snapshot, Timestamp};
+use ironlb_announce::{PathChecks, Snapshot};
+use ironlb_model::{DrainCause, Node, NodeName, Timestamp};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PlannedMoves {

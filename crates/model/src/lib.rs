@@ -46,6 +46,7 @@ mod service;
 mod settings;
 mod snapshot;
 mod speaker;
+mod summary;
 mod time;
 mod topology;
 pub mod well_known;
@@ -98,6 +99,7 @@ pub use speaker::{
     BgpReport, BlockedPath, CONFLICT_EXPIRY, Interface, Interfaces, LanReport, MAX_CONFLICTS, ReportedConflict,
     ReportedInterface, SpeakerReport, Taken, WithheldVip,
 };
+pub use summary::{BgpSummary, Reported, SpeakerSummary};
 pub use time::{ResourceVersion, Timestamp, WallTime};
 pub use topology::{is_link_local, is_same_lan, subnets};
 pub use well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};

@@ -111,4 +111,6 @@ pub struct RequestDetails {
     /// Requested addresses that ironlb ignores, because the Service had the annotation and another address before
     /// ironlb read both.
     pub ignored: Option<(RequestSource, ShortVec<IpAddr>)>,
+    /// The addresses in Calico's annotation, which is no request for ironlb.
+    pub of_calico: ShortVec<IpAddr>,
 }

@@ -242,6 +242,34 @@ impl Service {
         self.details.as_ref()?.sharing_key.as_ref().map(|(_, key)| key.as_str())
     }
 
+    /// True if the Service shares its address without a sharing key.
+    ///
+    /// OpenELB lets all Services that request an address share it. The annotations of ironlb, MetalLB and Cilium need a
+    /// key for that.
+    #[must_use]
+    pub fn offers_without_key(&self) -> bool {
+        let source = self.request_source.and_then(RequestSource::annotation);
+        if self.sharing_key().is_some() || source == Some(annotation::ADDRESSES) {
+            return false;
+        }
+        self.opt_in == OptIn::OpenElb || source == Some(annotation::WANTED_ADDRESS)
+    }
+
+    /// True if both Services have a sharing key, and it is the same.
+    #[must_use]
+    pub fn has_same_key(&self, other: &Self) -> bool {
+        self.sharing_key().is_some() && self.sharing_key() == other.sharing_key()
+    }
+
+    /// True if each Service lets the pods of the other one decide which nodes announce their address.
+    ///
+    /// One namespace is not enough, because Envoy Gateway puts the Services of all tenants into one.
+    #[must_use]
+    pub fn shares_nodes_with(&self, other: &Self) -> bool {
+        let both_consent = self.has_same_key(other) || (self.offers_without_key() && other.offers_without_key());
+        self.id.namespace == other.id.namespace && both_consent
+    }
+
     /// The annotation that names the Eip. ironlb's own if the Service has none.
     #[must_use]
     pub fn eip_annotation(&self) -> &'static str {
@@ -318,8 +346,12 @@ impl Service {
         let mut record = Record::of(self.record.allocated());
         record.unannounced = self.record.unannounced;
 
+        let sharing_key = self.details.and_then(|details| details.sharing_key);
+        let details = sharing_key.is_some().then(|| Box::new(RequestDetails { sharing_key, ..Default::default() }));
+
         Some(Self {
             record,
+            details,
             uid: String::new(),
             version: ResourceVersion(0),
             status_writer: None,
@@ -327,8 +359,6 @@ impl Service {
             eip_source: None,
             requested: Vec::new(),
             requested_unreadable: None,
-            request_source: None,
-            details: None,
             cluster_addresses: Vec::new(),
             families: ShortVec::new(),
             selector: Labels::default(),

@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use crate::{
     BgpConf, BgpPeer, Eip, EipName, Endpoints, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
-    Policy, Service, ServiceId, Settings, SpeakerReport,
+    Policy, Reported, Service, ServiceId, Settings, SpeakerReport,
 };
 
 /// The cluster at one moment, as the watches show it.
 ///
 /// A snapshot exists only after every watch has finished its first list. So an object that is missing in the snapshot
 /// does not exist. A copy is cheap, because entries are shared.
+///
+/// `R` is what the reader knows of each speaker. Speakers have only the [`SpeakerSummary`](crate::SpeakerSummary).
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Snapshot {
+pub struct Snapshot<R = SpeakerReport> {
     /// The settings of the command line.
     pub settings: Settings,
     /// Every Service. Addresses of other load balancers also count as taken.
@@ -28,7 +30,7 @@ pub struct Snapshot {
     /// The endpoints of every Service (speaker only).
     pub endpoints: BTreeMap<ServiceId, Arc<Endpoints>>,
     /// The report of each speaker.
-    pub speakers: BTreeMap<NodeName, Arc<SpeakerReport>>,
+    pub speakers: BTreeMap<NodeName, Arc<R>>,
     /// Every BgpConf.
     pub bgp_confs: BTreeMap<String, Arc<BgpConf>>,
     /// Every BgpPeer.
@@ -46,7 +48,30 @@ pub struct Snapshot {
     pub other_load_balancers: Vec<OtherLoadBalancer>,
 }
 
-impl Snapshot {
+impl<R> Snapshot<R> {
+    /// The same objects, with each report converted.
+    #[must_use]
+    pub fn map_reports<T>(self, convert: impl Fn(&R) -> T) -> Snapshot<T> {
+        Snapshot {
+            speakers: self.speakers.into_iter().map(|(node, report)| (node, Arc::new(convert(&report)))).collect(),
+            settings: self.settings,
+            services: self.services,
+            eips: self.eips,
+            namespaces: self.namespaces,
+            nodes: self.nodes,
+            endpoints: self.endpoints,
+            bgp_confs: self.bgp_confs,
+            bgp_peers: self.bgp_peers,
+            policies: self.policies,
+            issues: self.issues,
+            openelb: self.openelb,
+            late_openelb: self.late_openelb,
+            other_load_balancers: self.other_load_balancers,
+        }
+    }
+}
+
+impl<R: Reported> Snapshot<R> {
     /// The node that has this address, if the Eip allows that. ironlb then does not announce the address. A node that
     /// is alive comes first.
     ///
@@ -65,13 +90,8 @@ impl Snapshot {
 
     /// True if the Node object or the report of its speaker lists the address.
     fn node_has_address(&self, node: &Node, address: IpAddr) -> bool {
-        if node.all_addresses().any(|own| own == address) {
-            return true;
-        }
-
-        let Some(report) = self.speakers.get(&node.name) else { return false };
-        let mut prefixes = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
-        prefixes.any(|prefix| prefix.addr() == address) || report.other_addresses.contains(&address)
+        node.all_addresses().any(|own| own == address)
+            || self.speakers.get(&node.name).is_some_and(|report| report.has_address(address))
     }
 
     /// The routers in `spec.gateways` of the Eips that use Layer 2.

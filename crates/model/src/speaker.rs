@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    EipName, InterfaceName, IpFamily, MacAddr, NodeName, NodeSession, Prefix, Reason, RouterIdentity, WallTime,
+    EipName, InterfaceName, IpFamily, MacAddr, NodeName, NodeSession, Prefix, Reason, RouterIdentity, ServiceId,
+    WallTime,
 };
 
 /// A conflict lasts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which
@@ -81,6 +82,8 @@ pub struct Interfaces {
 pub struct WithheldVip {
     /// The address.
     pub vip: IpAddr,
+    /// Set if the vip is announced, but not for this one of its Services.
+    pub service: Option<ServiceId>,
     /// The name of a [`Reason`]. A later version may report others.
     pub reason: String,
     /// The message.
@@ -233,7 +236,7 @@ pub struct SpeakerReport {
     /// True if this report is valid: the speaker has started, and the report has not expired. The speaker of an expired
     /// report has exited, or has only lost the API server and still serves.
     pub ready: bool,
-    /// The MAC addresses of the node's interfaces. They show that a frame comes from a node of the cluster.
+    /// The MAC addresses of the node's interfaces, and of the ports of its bonds. They show that a frame comes from a node of the cluster.
     pub macs: Vec<MacAddr>,
     /// The interfaces on which the speaker could answer. Other speakers read here which nodes are in a vip's subnet.
     pub interfaces: Vec<ReportedInterface>,
@@ -296,40 +299,6 @@ impl SpeakerReport {
     /// The limit of `blocked_paths`, and of the paths that a node checks at once. Chosen: 50 nodes with 10 dual-stack
     /// Eips.
     pub const MAX_PATHS: usize = 1000;
-
-    /// What other speakers read of a report, from its SpeakerSummary.
-    ///
-    /// Each change reaches all nodes. So no field may change on all nodes because of one Service or one other node.
-    #[must_use]
-    pub fn trimmed(self) -> Self {
-        let mut withheld = self.withheld;
-        withheld.retain(WithheldVip::is_failed_probe);
-        let bgp = BgpReport {
-            established: self.bgp.established,
-            routers: self.bgp.routers,
-            booting: self.bgp.booting,
-            ..BgpReport::default()
-        };
-        let lans = self.lans.into_keys().map(|interface| (interface, LanReport::default())).collect();
-
-        Self {
-            node: self.node,
-            ready: self.ready,
-            macs: self.macs,
-            interfaces: self.interfaces,
-            kube_proxy: self.kube_proxy,
-            key_id: self.key_id,
-            lans,
-            withheld,
-            bgp,
-            recently_owned: self.recently_owned,
-            forwards: self.forwards,
-            blocked_paths: self.blocked_paths,
-            other_addresses: self.other_addresses,
-            unusable_gateways: self.unusable_gateways,
-            ..Self::default()
-        }
-    }
 
     /// True if this interface of the node is on a LAN: it is up, or the speaker keeps it for hellos until its carrier
     /// is back.

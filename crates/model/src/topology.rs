@@ -2,9 +2,9 @@
 //!
 //! Speakers on one LAN also hear each other. Their hellos are faster and override these rules.
 
-use crate::{InterfaceName, Node, NodeName, Prefix, ReportedInterface, Snapshot, SpeakerReport, is_subnet};
+use crate::{InterfaceName, Node, NodeName, Prefix, Reported, Snapshot, SpeakerReport, is_subnet};
 
-impl Snapshot {
+impl<R: Reported> Snapshot<R> {
     /// True if the node is Ready, or if only its kubelet has failed: its speaker still renews its Lease.
     #[must_use]
     pub fn is_alive(&self, node: &Node) -> bool {
@@ -14,7 +14,7 @@ impl Snapshot {
     /// True if the speaker of this node has started, and its report has not expired.
     #[must_use]
     pub fn has_speaker(&self, node: &NodeName) -> bool {
-        self.speakers.get(node).is_some_and(|report| report.ready)
+        self.speakers.get(node).is_some_and(|report| report.is_ready())
     }
 
     /// True if the node can be elected for an address without its hellos. Kubelet and speaker must both work, because a
@@ -42,12 +42,6 @@ impl SpeakerReport {
     pub fn may_omit_subnets(&self) -> bool {
         let mut counts = self.interfaces.iter().map(|one| one.prefixes.iter().copied().filter(is_subnet).count());
         self.interfaces.len() >= Self::MAX_INTERFACES || counts.any(|count| count >= Self::KEPT_PREFIXES)
-    }
-
-    /// The interfaces on which the speaker sends hellos, and that are on one LAN with an interface with these
-    /// addresses.
-    pub fn lans_with<'a>(&'a self, prefixes: &'a [Prefix]) -> impl Iterator<Item = &'a ReportedInterface> {
-        self.interfaces.iter().filter(|own| self.lans.contains_key(&own.name) && is_same_lan(&own.prefixes, prefixes))
     }
 }
 

@@ -21,6 +21,8 @@ pub mod annotation {
     pub const EIP: &str = "ironlb.io/eip";
     /// On a Service: any text. Services with the same text share an address.
     pub const SHARING_KEY: &str = "ironlb.io/sharing-key";
+    /// On a Service: the addresses that it requests from Calico, as a JSON list. ironlb only warns about it.
+    pub const CALICO_ADDRESSES: &str = "projectcalico.org/loadBalancerIPs";
 
     /// On a Service: selects its load balancer. See [`OptIn`](crate::OptIn).
     pub const OPT_IN: &str = "lb.kubesphere.io/v1alpha1";

@@ -2,7 +2,7 @@
 //!
 //! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader
 //! starts with an empty memory and loses only waits: after failed writes, for a contended status, for the Eip of a
-//! restored Service.
+//! restored Service or of a corrected range.
 
 mod retries;
 mod rewrites;
@@ -11,7 +11,7 @@ mod warnings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_ipam::{ConflictMemory, Overlay, Plan, RefusalCause, RestoreWaits};
+use ironlb_ipam::{ConflictMemory, CorrectionWaits, Overlay, Plan, RefusalCause, RestoreWaits};
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, ServiceId, Snapshot, Timestamp,
     WriteOutcome,
@@ -49,6 +49,7 @@ pub struct Memory {
     /// Events to send.
     events: Vec<Event>,
     restores: RestoreWaits,
+    corrections: CorrectionWaits,
     conflicts: ConflictMemory,
     warnings: Warnings,
     sessions: KnownSessions,
@@ -72,6 +73,7 @@ impl Memory {
             awaited_reports: BTreeMap::new(),
             events: Vec::new(),
             restores: RestoreWaits::default(),
+            corrections: CorrectionWaits::default(),
             conflicts: ConflictMemory::default(),
             warnings: Warnings::default(),
             sessions: KnownSessions::default(),
@@ -174,13 +176,14 @@ impl Memory {
             contended: contended.map(|(service, _)| (service.id.clone(), service.status_writer.clone())).collect(),
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
             waited: self.restores.observe(snapshot, now),
+            settled: self.corrections.settled(now),
             written: self.in_flight.services().map(|(id, write)| (id.clone(), write.addresses.clone())).collect(),
         }
     }
 
-    /// Records which Services wait for the Eip of their old address. Returns the time at which the next wait ends.
-    pub(crate) fn track_restores(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
-        self.restores.start_waits(plan, now)
+    /// Records which Services wait for an Eip with their old address. Returns the time at which the next wait ends.
+    pub(crate) fn track_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+        [self.restores.start_waits(plan, now), self.corrections.start_waits(plan, now)].into_iter().flatten().min()
     }
 
     /// Error if this object must not be written now. The time is the end of the wait; none if a write of the object is

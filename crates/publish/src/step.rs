@@ -301,8 +301,8 @@ impl DueWrites<'_> {
         self.wake_at(self.memory.first_contention_end(self.snapshot, self.now));
         self.wake_at(self.memory.first_conflict_end(self.now));
 
-        let restore_ends = self.memory.track_restores(plan, self.now);
-        self.wake_at(restore_ends);
+        let wait_ends = self.memory.track_waits(plan, self.now);
+        self.wake_at(wait_ends);
 
         let session_events_due = self.memory.report_sessions(self.snapshot, self.now);
         self.wake_at(session_events_due);
@@ -373,10 +373,14 @@ fn interval(bytes: usize) -> Duration {
     Duration::from_secs(u64::try_from(bytes.div_ceil(EIP_BYTES_PER_SECOND).max(1)).unwrap_or(u64::MAX))
 }
 
-/// True if a Service still needs OpenELB's record in the status of this Eip to get its address back. The first write of
-/// ironlb replaces the record.
+/// True if a Service still needs the present status of this Eip: it shows the range before a correction, or OpenELB's
+/// record of an address. The first write of ironlb replaces that record.
 fn is_record_needed(projection: &EipProjection<'_>, plan: &Plan) -> bool {
     let status = &projection.eip.status;
+    let mut corrected = plan.corrections.iter().filter(|(_, eip)| **eip == projection.eip.name);
+    if corrected.any(|(address, _)| !status.used.contains_key(address)) {
+        return true;
+    }
     if !status.conditions.is_empty() {
         return false;
     }

@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 
+use ironlb_announce::Snapshot;
 use ironlb_model::{
     BgpConf, BgpPeer, Eip, EipName, Endpoints, Node, NodeName, Password, Policy, Service, ServiceId, Settings,
-    Snapshot, SpeakerReport, fnv, seeded_fnv,
+    SpeakerSummary, fnv, seeded_fnv,
 };
 use ironlb_telemetry::fields;
 use serde::{Deserialize, Serialize};
@@ -49,7 +50,7 @@ pub(crate) struct KeptSnapshot {
     eips: BTreeMap<EipName, Arc<Eip>>,
     nodes: BTreeMap<NodeName, Arc<Node>>,
     endpoints: BTreeMap<ServiceId, Arc<Endpoints>>,
-    speakers: BTreeMap<NodeName, Arc<SpeakerReport>>,
+    speakers: BTreeMap<NodeName, Arc<SpeakerSummary>>,
     bgp_confs: BTreeMap<String, Arc<BgpConf>>,
     bgp_peers: BTreeMap<String, Arc<BgpPeer>>,
     policies: BTreeMap<String, Arc<Policy>>,

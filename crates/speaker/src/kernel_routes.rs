@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::BgpPlan;
+use ironlb_announce::{BgpPlan, Snapshot};
 use ironlb_host::route::{default_gateway, default_next_hops, forwards_to_router, route_interface};
-use ironlb_model::{DefaultGateway, InterfaceChoice, InterfaceName, IpFamily, Prefix, Snapshot, Timestamp};
+use ironlb_model::{DefaultGateway, InterfaceChoice, InterfaceName, IpFamily, Prefix, Timestamp};
 use ironlb_telemetry::fields;
 use tracing::{debug, info};
 

@@ -3,15 +3,15 @@ use std::net::IpAddr;
 
 use ironlb_announce::MAX_OWNED;
 use ironlb_api::{
-    BlockedPath, OwnedVip, SpeakerBgp, SpeakerForwarding, SpeakerHellos, SpeakerInterface, SpeakerLayer2,
-    SpeakerSession, SpeakerSessionFamily, SpeakerStatus, UnusableGateway, VipConflict, WithheldVip,
+    BlockedPath, OwnedVip, SpeakerForwarding, SpeakerHellos, SpeakerInterface, SpeakerLayer2, SpeakerStatus,
+    SummaryInterface, SummarySession, SummaryStatus, UnusableGateway, VipConflict, WithheldVip,
 };
 use ironlb_k8s::poll::hello_key::NoKey;
 use ironlb_machine::{MissingHellos, Report, Staleness};
 use ironlb_model::well_known::condition::READY;
 use ironlb_model::{
-    Carrier, EipName, InterfaceName, LanReport, MacAddr, NodeName, Outage, Reason, ReportedConflict, SpeakerReport,
-    WallTime,
+    BgpSummary, Carrier, EipName, InterfaceName, LanReport, NodeName, Outage, Reason, ReportedConflict, SpeakerReport,
+    SpeakerSummary, WallTime,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -76,10 +76,9 @@ impl SpeakerFacts {
         conditions.into_iter().flatten().collect()
     }
 
-    /// The status of the Speaker: that of the SpeakerSummary, plus the details that other speakers do not need.
+    /// The status of the Speaker.
     pub(crate) fn status(&self, version: &str, now: WallTime) -> SpeakerStatus {
         let report = &self.report.shared;
-        let macs = &self.report.macs;
         let mut conditions = vec![self.ready_condition()];
         conditions.extend(self.conditions());
 
@@ -89,11 +88,19 @@ impl SpeakerFacts {
             ipvs: Some(report.ipvs),
             gateways: Some(report.gateways.iter().map(IpAddr::to_string).collect()),
             members_count: Some(count(self.report.members.len())),
-            interfaces: Some(interfaces(report, macs, hellos)),
+            ready: Some(report.ready),
+            expired_time: None,
+            interfaces: Some(interfaces(report)),
+            macs: texts(&report.macs),
+            other_addresses: texts(&report.other_addresses),
+            kube_proxy_answers: report.kube_proxy,
+            unusable_gateways: self.unusable_gateways.as_ref().map(|(all, _)| all.iter().map(gateway_entry).collect()),
+            key_id: report.key_id.clone(),
             layer2: Some(self.layer2_status()),
             forwarding: Some(SpeakerForwarding {
                 receiving: Some(self.receives_forwarded),
-                ..forwarding_summary(report)
+                families: Some(report.forwards.iter().map(ToString::to_string).collect()),
+                blocked_paths: Some(report.blocked_paths.iter().map(blocked_path).collect()),
             }),
             bgp: Some(self.bgp.speaker(&report.bgp, ironlb_host::clock::boot_time())),
             withheld_count: Some(count(report.withheld_count)),
@@ -102,7 +109,6 @@ impl SpeakerFacts {
             drain: self.report.drain.map(|drain| drain.to_string()),
             observed_time: Some(ironlb_k8s::time::api_time(now)),
             conditions: Some(conditions),
-            ..summary(report, macs, &self.unusable_gateways)
         }
     }
 
@@ -128,68 +134,53 @@ impl SpeakerFacts {
     }
 }
 
-/// The status of the SpeakerSummary: the fields that [`SpeakerReport::trimmed`] keeps.
-pub(crate) fn summary(
-    report: &SpeakerReport,
-    macs: &BTreeMap<InterfaceName, MacAddr>,
-    unusable: &UnusableGateways,
-) -> SpeakerStatus {
-    SpeakerStatus {
-        ready: Some(report.ready),
-        interfaces: Some(interfaces(report, macs, |_| SpeakerHellos::default())),
-        other_addresses: Some(report.other_addresses.iter().map(IpAddr::to_string).collect()),
-        kube_proxy_answers: report.kube_proxy,
-        unusable_gateways: unusable.as_ref().map(|(messages, _)| messages.iter().map(gateway_entry).collect()),
-        key_id: report.key_id.clone(),
-        layer2: Some(layer2_summary(report)),
-        forwarding: Some(forwarding_summary(report)),
-        bgp: Some(bgp_summary(report)),
-        withheld: Some(report.withheld.iter().filter(|one| one.is_failed_probe()).map(withheld).collect()),
-        ..SpeakerStatus::default()
+/// The status of the SpeakerSummary.
+pub(crate) fn summary(report: &SpeakerReport, unusable: &UnusableGateways) -> SummaryStatus {
+    let summary = SpeakerSummary::from(report);
+    let peers: BTreeSet<&String> = summary.bgp.routers.keys().chain(summary.bgp.established.keys()).collect();
+    let interfaces = summary.interfaces.iter().map(|interface| SummaryInterface {
+        name: interface.name.to_string(),
+        alternative_names: texts(&interface.alternative_names),
+        up: Some(interface.up),
+        prefixes: texts(&interface.prefixes),
+        sends_hellos: summary.lans.contains(&interface.name).then_some(true),
+    });
+    SummaryStatus {
+        ready: Some(summary.ready),
+        interfaces: Some(interfaces.collect()),
+        macs: texts(&summary.macs),
+        other_addresses: texts(&summary.other_addresses),
+        kube_proxy_answers: summary.kube_proxy,
+        unusable_gateways: texts(unusable.iter().flat_map(|(messages, _)| messages.keys())),
+        key_id: summary.key_id.clone(),
+        recently_owned: texts(&summary.recently_owned),
+        failed_probes: texts(&summary.failed_probes),
+        forwards: texts(&summary.forwards),
+        blocked_paths: Some(summary.blocked_paths.iter().map(blocked_path).collect()),
+        booting: summary.bgp.booting.then_some(true),
+        sessions: Some(peers.into_iter().map(|peer| session_summary(&summary.bgp, peer)).collect()),
     }
 }
 
-fn layer2_summary(report: &SpeakerReport) -> SpeakerLayer2 {
-    let owned = report.owned.keys().map(|vip| OwnedVip { vip: vip.to_string(), ..OwnedVip::default() });
-    SpeakerLayer2 { owned_count: None, owned: Some(owned.collect()), draining: Some(draining_vips(report)) }
+fn session_summary(bgp: &BgpSummary, peer: &str) -> SummarySession {
+    let router = bgp.routers.get(peer);
+    SummarySession {
+        peer: peer.to_owned(),
+        families: bgp.established.get(peer).map(|families| texts(families).unwrap_or_default()),
+        peer_as: router.map(|router| router.asn.get().into()),
+        peer_router_id: router.map(|router| router.id.to_string()),
+    }
+}
+
+/// `None` for an empty list.
+fn texts(values: impl IntoIterator<Item = impl ToString>) -> Option<Vec<String>> {
+    let texts: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
+    (!texts.is_empty()).then_some(texts)
 }
 
 fn draining_vips(report: &SpeakerReport) -> Vec<String> {
     let given_away = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
     given_away.take(MAX_OWNED).map(ToString::to_string).collect()
-}
-
-fn forwarding_summary(report: &SpeakerReport) -> SpeakerForwarding {
-    SpeakerForwarding {
-        families: Some(report.forwards.iter().map(ToString::to_string).collect()),
-        receiving: None,
-        blocked_paths: Some(report.blocked_paths.iter().map(blocked_path).collect()),
-    }
-}
-
-fn bgp_summary(report: &SpeakerReport) -> SpeakerBgp {
-    let peers: BTreeSet<&String> = report.bgp.routers.keys().chain(report.bgp.established.keys()).collect();
-    SpeakerBgp {
-        booting: report.bgp.booting.then_some(true),
-        sessions: Some(peers.into_iter().map(|peer| session_summary(report, peer)).collect()),
-        ..SpeakerBgp::default()
-    }
-}
-
-fn session_summary(report: &SpeakerReport, peer: &str) -> SpeakerSession {
-    let router = report.bgp.routers.get(peer);
-    let mut session = SpeakerSession {
-        peer: peer.to_owned(),
-        peer_as: router.map(|router| router.asn.get().into()),
-        peer_router_id: router.map(|router| router.id.to_string()),
-        ..SpeakerSession::default()
-    };
-    if let Some(families) = report.bgp.established.get(peer) {
-        let names = families.iter().map(|family| family.afi_safi_name().to_owned());
-        session.state = Some("ESTABLISHED".to_owned());
-        session.families = Some(names.map(|family| SpeakerSessionFamily { family, ..Default::default() }).collect());
-    }
-    session
 }
 
 fn gateway_entry((eip, message): (&EipName, &String)) -> UnusableGateway {
@@ -318,21 +309,13 @@ fn missing_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTi
     problem(Reason::InterfaceDown, message, since)
 }
 
-fn interfaces(
-    report: &SpeakerReport,
-    macs: &BTreeMap<InterfaceName, MacAddr>,
-    show_hellos: fn(&LanReport) -> SpeakerHellos,
-) -> Vec<SpeakerInterface> {
-    let interfaces = report.interfaces.iter().map(|interface| {
-        let alternative_names: Vec<String> = interface.alternative_names.iter().map(ToString::to_string).collect();
-        SpeakerInterface {
-            name: interface.name.to_string(),
-            alternative_names: (!alternative_names.is_empty()).then_some(alternative_names),
-            mac: macs.get(&interface.name).map(MacAddr::to_string),
-            up: Some(interface.up),
-            prefixes: Some(interface.prefixes.iter().map(ToString::to_string).collect()),
-            hellos: report.lans.get(&interface.name).map(show_hellos),
-        }
+fn interfaces(report: &SpeakerReport) -> Vec<SpeakerInterface> {
+    let interfaces = report.interfaces.iter().map(|interface| SpeakerInterface {
+        name: interface.name.to_string(),
+        alternative_names: texts(&interface.alternative_names),
+        up: Some(interface.up),
+        prefixes: Some(interface.prefixes.iter().map(ToString::to_string).collect()),
+        hellos: report.lans.get(&interface.name).map(hellos),
     });
     interfaces.collect()
 }
@@ -342,7 +325,12 @@ fn blocked_path(path: &ironlb_model::BlockedPath) -> BlockedPath {
 }
 
 fn withheld(vip: &ironlb_model::WithheldVip) -> WithheldVip {
-    WithheldVip { vip: vip.vip.to_string(), reason: Some(vip.reason.clone()), message: Some(vip.message.clone()) }
+    WithheldVip {
+        vip: vip.vip.to_string(),
+        service: vip.service.as_ref().map(ToString::to_string),
+        reason: Some(vip.reason.clone()),
+        message: Some(vip.message.clone()),
+    }
 }
 
 fn conflict(ReportedConflict { vip, mac, last_heard: seen }: &ReportedConflict) -> VipConflict {
@@ -363,7 +351,7 @@ mod tests {
     #[test]
     fn summary_has_all_that_other_speakers_read() {
         let [owned, drained] = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
-        let mac = MacAddr([2; 6]);
+        let mac = ironlb_model::MacAddr([2; 6]);
         let router = RouterIdentity { asn: Asn::new(65001).unwrap(), id: [192, 0, 2, 254].into() };
         let reasons = [Reason::NoArpReply, Reason::NoEndpoints].map(|reason| reason.name().to_owned());
         let prefixes = vec!["192.0.2.9/24".parse().unwrap()];
@@ -371,7 +359,7 @@ mod tests {
         let report = SpeakerReport {
             node: NodeName::default(),
             ready: true,
-            macs: vec![mac],
+            macs: vec![mac, ironlb_model::MacAddr([4; 6])],
             interfaces: vec![ReportedInterface {
                 name: "eth0".into(),
                 alternative_names: vec!["ens1".into()],
@@ -401,15 +389,20 @@ mod tests {
                 ..BgpReport::default()
             },
             withheld: reasons
-                .map(|reason| ironlb_model::WithheldVip { vip: drained, reason, message: "why".to_owned() })
+                .map(|reason| ironlb_model::WithheldVip {
+                    vip: drained,
+                    service: None,
+                    reason,
+                    message: "why".to_owned(),
+                })
                 .into(),
             withheld_count: 2,
             conflicts: vec![ReportedConflict { vip: owned, mac, last_heard: WallTime(1) }],
         };
 
         let unusable = Some((report.unusable_gateways.clone(), WallTime(1)));
-        let status = Some(summary(&report, &[("eth0".into(), mac)].into(), &unusable));
+        let status = Some(summary(&report, &unusable));
         let read = Summaries::read(ironlb_api::SpeakerSummary { status, ..Default::default() });
-        assert_eq!(read.value, Some(report.trimmed()));
+        assert_eq!(read.value, Some(SpeakerSummary::from(&report)));
     }
 }

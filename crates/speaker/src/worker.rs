@@ -4,14 +4,14 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ironlb_announce::{BadReturnPath, KernelPaths};
+use ironlb_announce::{BadReturnPath, KernelPaths, Snapshot};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{SpeakerLease, Stores};
 use ironlb_layer2::Layer2;
 use ironlb_machine::{Decision, Input, LocalFacts, pause_after};
-use ironlb_model::{NodeName, Settings, Snapshot, Timestamp, WallTime};
+use ironlb_model::{NodeName, Settings, Timestamp, WallTime};
 use ironlb_telemetry::{Pings, fields};
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
@@ -143,7 +143,7 @@ impl Worker {
 
         // Before the snapshot, so that old objects never count as current.
         let stale_since = self.context.stores.out_of_date_since();
-        let listed = self.context.stores.snapshot(&self.context.settings);
+        let listed = self.context.stores.snapshot_with_summaries(&self.context.settings);
         let is_listed = listed.is_some();
         if is_listed {
             self.context.kept = None;
@@ -332,7 +332,7 @@ impl Worker {
         let facts = self.speaker_facts(decision);
         self.context.metrics.report(Some((&decision.step.announcements, &facts)));
 
-        let summary = summary(&decision.report.shared, &decision.report.macs, &self.unusable_gateways);
+        let summary = summary(&decision.report.shared, &self.unusable_gateways);
         let mut wanted = vec![
             (Target::Summary, Content::Summary(Box::new(summary))),
             (Target::Speaker, Content::Speaker(Box::new(facts))),

@@ -5,8 +5,9 @@ use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_api::SpeakerStatus;
+use ironlb_api::SummaryStatus;
 use ironlb_host::{Backoff, clock};
+use ironlb_k8s::watch::kind::OwnStatus;
 use ironlb_k8s::{Outcome, Stores, Writer};
 use ironlb_machine::{HandOver, Pace};
 use ironlb_model::{HelloKey, NodeName};
@@ -51,21 +52,21 @@ impl Target {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Content {
     Speaker(Box<SpeakerFacts>),
-    Summary(Box<SpeakerStatus>),
+    Summary(Box<SummaryStatus>),
     Claims(HandOver),
     Keys(Vec<HelloKey>),
     Snapshot(Arc<KeptSnapshot>),
 }
 
 /// What the API server got, or the extra wait before the next attempt.
-type Written = Result<Option<SpeakerStatus>, Duration>;
+type Written = Result<Option<OwnStatus>, Duration>;
 
 /// The writes of one target so far.
 #[derive(Debug)]
 struct History {
     pace: Pace<Content>,
     /// The status that the last successful write sent.
-    sent: Option<SpeakerStatus>,
+    sent: Option<OwnStatus>,
     backoff: Backoff,
 }
 
@@ -143,7 +144,7 @@ impl Writes {
 }
 
 impl Places {
-    fn stored(&self, target: &Target) -> Option<Arc<SpeakerStatus>> {
+    fn stored(&self, target: &Target) -> Option<Arc<OwnStatus>> {
         match target {
             Target::Speaker => self.stores.speakers.own_status(&self.node),
             Target::Summary => self.stores.summaries.own_status(&self.node),
@@ -157,12 +158,12 @@ impl Places {
             Content::Speaker(facts) => {
                 let status = facts.status(env!("CARGO_PKG_VERSION"), clock::wall_time()).within_limits();
                 check_outcome("Speaker", writer.apply_speaker(node, &status).await)?;
-                Ok(Some(status))
+                Ok(Some(OwnStatus::Speaker(status.into())))
             }
             Content::Summary(status) => {
                 let status = status.within_limits();
                 check_outcome("SpeakerSummary", writer.apply_summary(node, &status).await)?;
-                Ok(Some(status))
+                Ok(Some(OwnStatus::Summary(status.into())))
             }
             Content::Claims(claims) => {
                 self.write_file(CLAIMS, move |file| file.write_all(claims.encode().as_bytes())).await

@@ -91,7 +91,18 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
 
     report_unknown_annotation(meta, &mut problems);
     requests::read(meta, spec, &mut read, &mut problems);
+    if let Some(of_calico) = calico_request(meta) {
+        read.details.get_or_insert_default().of_calico = of_calico;
+    }
     (read, problems.issues)
+}
+
+/// Calico accepts one address of each family.
+fn calico_request(meta: &ObjectMeta) -> Option<ironlb_model::ShortVec<IpAddr>> {
+    let text = metadata::annotation(meta, annotation::CALICO_ADDRESSES)?;
+    let entries =
+        text.split(',').take(2).map(|entry| entry.trim_matches(|c: char| "[]\"'".contains(c) || c.is_whitespace()));
+    Some(entries.filter_map(parse_stored).collect())
 }
 
 fn opt_in(meta: &ObjectMeta) -> OptIn {

@@ -5,8 +5,9 @@ use std::net::IpAddr;
 
 use ironlb_api as api;
 use ironlb_model::{
-    Asn, BgpReport, BlockedPath, InterfaceName, IpFamily, Issue, LanReport, MacAddr, NodeName, NodeSession, ObjectRef,
-    ReportedConflict, ReportedInterface, RouterIdentity, SpeakerReport, Taken, WallTime, WithheldVip,
+    Asn, BgpReport, BgpSummary, BlockedPath, InterfaceName, IpFamily, Issue, LanReport, MacAddr, NodeName, NodeSession,
+    ObjectRef, ReportedConflict, ReportedInterface, RouterIdentity, ServiceId, SpeakerReport, SpeakerSummary, Taken,
+    WallTime, WithheldVip,
 };
 
 use crate::problems::Problems;
@@ -71,10 +72,51 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
 
 /// Reads a SpeakerSummary. Only its Speaker reports the values that cannot be read.
 #[must_use]
-pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerReport {
-    let object =
-        api::Speaker { metadata: object.metadata.clone(), status: object.status.clone(), ..Default::default() };
-    speaker(&object).0.trimmed()
+pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerSummary {
+    let default_status = api::SummaryStatus::default();
+    let status = object.status.as_ref().unwrap_or(&default_status);
+    let interfaces = || status.interfaces.iter().flatten();
+    let lans = interfaces().filter(|interface| interface.sends_hellos == Some(true));
+
+    let mut bgp = BgpSummary { booting: status.booting.unwrap_or(false), ..BgpSummary::default() };
+    for session in status.sessions.iter().flatten() {
+        if let Some(families) = &session.families {
+            bgp.established.insert(session.peer.clone(), families.iter().filter_map(|name| family_of(name)).collect());
+        }
+        if let Some(router) = identity(session.peer_as, session.peer_router_id.as_deref()) {
+            bgp.routers.insert(session.peer.clone(), router);
+        }
+    }
+
+    SpeakerSummary {
+        node: object.metadata.name.clone().unwrap_or_default().into(),
+        ready: status.ready.unwrap_or(false),
+        macs: texts(&status.macs).filter_map(|text| text.parse().ok()).collect(),
+        interfaces: interfaces().map(summary_interface).collect(),
+        lans: lans.map(|interface| interface.name.as_str().into()).collect(),
+        other_addresses: texts(&status.other_addresses).filter_map(parse_stored).collect(),
+        kube_proxy: status.kube_proxy_answers,
+        unusable_gateways: texts(&status.unusable_gateways).map(Into::into).collect(),
+        key_id: status.key_id.clone(),
+        recently_owned: texts(&status.recently_owned).filter_map(parse_stored).collect(),
+        failed_probes: texts(&status.failed_probes).filter_map(parse_stored).collect(),
+        forwards: texts(&status.forwards).filter_map(family_of).collect(),
+        blocked_paths: status.blocked_paths.iter().flatten().filter_map(blocked_path).collect(),
+        bgp,
+    }
+}
+
+fn summary_interface(given: &api::SummaryInterface) -> ReportedInterface {
+    ReportedInterface {
+        name: given.name.as_str().into(),
+        alternative_names: texts(&given.alternative_names).map(Into::into).collect(),
+        up: given.up.unwrap_or(false),
+        prefixes: texts(&given.prefixes).filter_map(|text| text.parse().ok()).collect(),
+    }
+}
+
+fn texts<'a>(list: impl Into<Option<&'a Vec<String>>>) -> impl Iterator<Item = &'a str> {
+    list.into().into_iter().flatten().map(String::as_str)
 }
 
 fn report_unreadable(field: &str, text: &str, problems: &mut Problems) {
@@ -91,10 +133,10 @@ fn read_address(field: &str, text: &str, problems: &mut Problems) -> Option<IpAd
 
 fn read_macs(status: &api::SpeakerStatus, problems: &mut Problems) -> Vec<MacAddr> {
     let mut macs = Vec::new();
-    for text in status.interfaces.iter().flatten().filter_map(|interface| interface.mac.as_deref()) {
+    for text in texts(&status.macs) {
         match text.parse() {
             Ok(mac) => macs.push(mac),
-            Err(_) => report_unreadable("status.interfaces", text, problems),
+            Err(_) => report_unreadable("status.macs", text, problems),
         }
     }
     macs
@@ -146,6 +188,7 @@ fn read_withheld(status: &api::SpeakerStatus, problems: &mut Problems) -> Vec<Wi
         let Some(vip) = read_address("status.withheld", &entry.vip, problems) else { continue };
         withheld.push(WithheldVip {
             vip,
+            service: entry.service.as_deref().and_then(ServiceId::parse),
             reason: entry.reason.clone().unwrap_or_default(),
             message: entry.message.clone().unwrap_or_default(),
         });
@@ -279,7 +322,8 @@ mod tests {
             "apiVersion": "ironlb.io/v1alpha1", "kind": "Speaker", "metadata": {"name": "n1"},
             "status": {
                 "ready": true,
-                "interfaces": [{"name": "eth0", "alternativeNames": ["enp1s0"], "mac": "02:00:00:00:00:01", "up": true, "prefixes": ["192.0.2.5/24"], "hellos": {"missing": ["n2"]}}, {"name": "tun0"}, {"name": "x", "mac": "nonsense"}],
+                "interfaces": [{"name": "eth0", "alternativeNames": ["enp1s0"], "up": true, "prefixes": ["192.0.2.5/24"], "hellos": {"missing": ["n2"]}}, {"name": "tun0"}, {"name": "x"}],
+                "macs": ["02:00:00:00:00:01", "nonsense"],
                 "gateways": ["192.0.2.254", "?"],
                 "layer2": {"ownedCount": 7, "owned": [{"vip": "192.0.2.7", "interface": "eth0", "since": "1970-01-01T00:01:00Z", "cause": "c"}, {"vip": "?"}]},
                 "bgp": {"booting": true, "advertised": ["192.0.2.3", "?"], "loopingAggregates": ["192.0.2.0/24", "?"], "sessions": [{"peer": "leaf1", "state": "ESTABLISHED", "families": [{"family": "ipv6-unicast"}, {"family": "?"}]}, {"peer": "leaf2", "state": "ACTIVE", "lastError": "no route"},
@@ -316,7 +360,7 @@ mod tests {
         assert_eq!(read.withheld.iter().map(|w| w.vip.to_string()).collect::<Vec<_>>(), ["192.0.2.8", "192.0.2.9"]);
         assert_eq!(
             issues.iter().map(|i| i.field.as_str()).collect::<Vec<_>>(),
-            ["status.interfaces", "status.gateways", "status.layer2.owned", "status.conflicts"]
+            ["status.macs", "status.gateways", "status.layer2.owned", "status.conflicts"]
         );
         let as_text =
             |ReportedConflict { vip, mac, last_heard }: &ReportedConflict| format!("{vip} {mac} {}", last_heard.0);

@@ -52,6 +52,7 @@ pub(crate) async fn add_copy_of_first_node(client: &Client, number: u16) -> Resu
         let mut status: Value = original.data["status"].clone();
         status["interfaces"][0]["prefixes"] = json!([format!("{address}/24")]);
         status["layer2"] = json!({});
+        status["recentlyOwned"] = json!([]);
         if let Some(router_id) = status.pointer_mut("/bgp/routerId") {
             *router_id = json!(address);
         }

@@ -60,6 +60,7 @@ pub mod restart_without_api_server;
 pub mod router_page;
 pub mod selection;
 pub mod shared_addresses;
+pub mod shared_local;
 pub mod slow_api_server;
 pub mod speaker_frozen;
 pub mod speaker_killed;
@@ -105,6 +106,7 @@ pub fn nodes() -> SitePlan {
             many_services::SCENARIO,
             two_families::SCENARIO,
             shared_addresses::SCENARIO,
+            shared_local::SCENARIO,
             foreign_annotations::SCENARIO,
             addresses_stay::SCENARIO,
             corrected_range::SCENARIO,

@@ -247,6 +247,7 @@ pub fn add_speaker(snapshot: &mut Snapshot, node: &str, answers: &[(&str, &str)]
     let owned: BTreeMap<IpAddr, InterfaceName> = answers.iter().map(|(vip, nic)| (ip(vip), (*nic).into())).collect();
     let withheld = withheld.iter().map(|(vip, reason, message)| WithheldVip {
         vip: ip(vip),
+        service: None,
         reason: (*reason).to_owned(),
         message: (*message).to_owned(),
     });

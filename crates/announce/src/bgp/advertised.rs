@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Carrier, Eip, IpFamily, NodeName, PodKey, ServiceId, Snapshot, Timestamp};
+use ironlb_model::{Carrier, Eip, IpFamily, NodeName, PodKey, ServiceId, Timestamp};
 
 use super::SHUTDOWN_WAIT;
 use super::identity::{default_conf, rack_of};
@@ -16,14 +16,14 @@ use crate::judge::{Judge, Judgment};
 use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
-use crate::{LocalView, Memory, WithholdCause};
+use crate::{LocalView, Memory, Snapshot, WithholdCause};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct VipRoute {
     pub eip: Arc<Eip>,
     /// The Service that got the vip first.
     pub service: ServiceId,
-    /// True if only nodes with an endpoint advertise the vip. Then the vip is never in an aggregate.
+    /// True if a Service of the vip has the policy `Local`. Then the vip is never in an aggregate.
     pub is_local: bool,
     /// The number of pods on this node that can take a connection, if the Eip has weighted routes.
     pub weight: Option<u32>,
@@ -47,6 +47,8 @@ pub(super) struct Selection {
     pub(super) withheld: BTreeMap<IpAddr, WithholdCause>,
     /// The vips whose cause this node reports.
     pub(super) reported: BTreeSet<IpAddr>,
+    /// The Services that the routes of their vip do not serve, if this node reports them.
+    pub(super) unserved: Vec<(IpAddr, WithholdCause)>,
 }
 
 pub(super) fn select_routes<'v>(
@@ -80,6 +82,9 @@ pub(super) fn select_routes<'v>(
         if may_be_unannounced && reports_for(&judgment.nodes_passing_most_rules(), vip.address, &candidates, view) {
             selection.reported.insert(vip.address);
         }
+
+        let unserved = judgment.unserved_in_bgp(snapshot, view);
+        selection.unserved.extend(unserved.into_iter().map(|cause| (vip.address, cause)));
 
         match inputs.route_for(vip, judgment, facts) {
             Ok(route) => {
@@ -196,12 +201,11 @@ impl<'a> Inputs<'a> {
             remarks.insert(Remark::DrainRefusedLast);
         }
 
-        let is_local = vip.is_local();
         Ok(VipRoute {
             eip: Arc::clone(eip),
             service: vip.service.id.clone(),
-            is_local,
-            weight: (is_local && eip.routes.weighted).then(|| weight(view, vip)),
+            is_local: vip.has_local_service(),
+            weight: (vip.is_local() && eip.routes.weighted).then(|| weight(view, vip)),
             others: self.other_next_hops(own, &nodes),
             has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
             is_last_resort: candidates.faults.lowers_preference(vip),

@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use ironlb_model::{Asn, IpFamily, LocalBgpConfig, Node, Peering, Snapshot};
+use ironlb_model::{Asn, IpFamily, LocalBgpConfig, Node, Peering};
 
-use crate::{LocalView, WithholdCause};
+use crate::{LocalView, Snapshot, WithholdCause};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BgpIdentity {

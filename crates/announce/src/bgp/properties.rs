@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ironlb_model::{
     Announcement, Asn, BgpConf, BgpPeer, DrainCause, Endpoint, Endpoints, FamilySettings, InterfaceName, IpFamily,
-    LocalBgpConfig, Neighbor, Peering, Prefix, Selector, ServiceId, Snapshot, Timestamp, TrafficPolicy,
+    LocalBgpConfig, Neighbor, Peering, Prefix, Selector, ServiceId, Timestamp, TrafficPolicy,
 };
 use proptest::prelude::*;
 
@@ -14,7 +14,7 @@ use crate::site::{
     edit_eip, edit_node, edit_service, endpoint, filled_and_trimmed, interfaces, ip, node_name, put_service, service,
     site,
 };
-use crate::{Established, ExcludeLabel, LocalView, Memory, step};
+use crate::{Established, ExcludeLabel, LocalView, Memory, Snapshot, step};
 
 const NODES: u32 = 4;
 const VIPS: [&str; 2] = ["10.0.0.1", "2001:db8:1::1"];

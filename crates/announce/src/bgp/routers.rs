@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use ironlb_model::{Eip, IpFamily, Neighbor, RouterIdentity, Snapshot};
+use ironlb_model::{Eip, IpFamily, Neighbor, RouterIdentity};
 
 use super::identity::has_next_hop;
 use super::sessions::SessionSpec;
-use crate::LocalView;
 use crate::candidates::Candidates;
 use crate::node_set::NodeSet;
+use crate::{LocalView, Snapshot};
 
 /// The sessions of this node, and those that the other nodes report.
 #[derive(Debug)]

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use ironlb_model::{
     Eip, GRACEFUL_SHUTDOWN, IpFamily, Neighbor, NextHop, Node, NodeName, Policy, Prefix, RouteAttributes, RouteKey,
-    RouteSettings, Routes, Snapshot,
+    RouteSettings, Routes,
 };
 
 use super::advertised::VipRoute;
 use super::identity::{address, fnv32, has_next_hop};
 use super::sessions::SessionSpec;
 use super::{as_path, policy};
-use crate::BgpPlan;
+use crate::{BgpPlan, Snapshot};
 
 /// The link bandwidth of a route for each endpoint behind it, in bytes per second: 1 Mbit/s, so that routers that print
 /// the bandwidth print the number of endpoints. Chosen: only the proportion between nodes matters.

@@ -6,13 +6,12 @@ use std::sync::Arc;
 
 use ironlb_model::{
     Asn, FamilySettings, GracefulRestart, IpFamily, LocalBgpConfig, Neighbor, NodeName, Peering, RouterIdentity,
-    Snapshot,
 };
 
 use super::discovery;
 use super::identity::{BgpIdentity, default_conf};
 use super::refusal::{NoSession, RefusedPeer};
-use crate::{LocalView, Memory};
+use crate::{LocalView, Memory, Snapshot};
 
 /// A session: a BgpPeer that selects this node, completed from the BgpConf.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ironlb_model::{
-    AddressRange, Announcement, AsPathSettings, Asn, BgpConf, BgpPeer, BgpReport, Chain, Disposition, DrainCause, Eip,
+    AddressRange, Announcement, AsPathSettings, Asn, BgpConf, BgpPeer, BgpSummary, Chain, Disposition, DrainCause, Eip,
     Endpoint, Endpoints, FamilySettings, GRACEFUL_SHUTDOWN, IpFamily, LocalBgpConfig, Neighbor, NextHop, NodeName,
     Peering, Pool, Port, Prefix, PrivateAs, RouteAction, RouteAttributes, Selector, ServiceId, Statement, Timestamp,
     TrafficPolicy, Transport,
@@ -19,6 +19,7 @@ use crate::{Announcements, Established, step};
 
 mod boot;
 mod racks;
+mod sharing;
 mod take_over;
 mod with_layer2;
 
@@ -59,7 +60,7 @@ fn bgp_site(nodes: u32, services: u32) -> Snapshot {
 fn establish(snapshot: &mut Snapshot, n: u32, peers: &[&str]) {
     let report = Arc::make_mut(snapshot.speakers.get_mut(&node_name(n)).unwrap());
     let established = peers.iter().map(|peer| ((*peer).to_owned(), [IpFamily::V4].into())).collect();
-    report.bgp = BgpReport { established, ..BgpReport::default() };
+    report.bgp = BgpSummary { established, ..BgpSummary::default() };
 }
 
 fn up(peer: &str, families: &[IpFamily]) -> (String, Established) {

@@ -2,8 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_model::{
     ADDRESS_ASSIGNED, Announcement, Condition, ConditionStatus, DrainCause, Eip, Endpoint, Endpoints, IngressAddress,
-    InterfaceChoice, IpFamily, NodeName, OptIn, Port, Selector, Service, ServiceId, Snapshot, Timestamp, TrafficPolicy,
-    Transport, WallTime,
+    InterfaceChoice, IpFamily, NodeName, OptIn, Selector, Service, ServiceId, Timestamp, TrafficPolicy, WallTime,
 };
 
 use super::*;
@@ -12,7 +11,7 @@ use crate::site::{
     edit_eip, edit_node, edit_service, eip, endpoint, interface, interfaces, ip, node_address, node_name,
     put_endpoints, put_service, reports, service, site, vip,
 };
-use crate::{ExcludeLabel, LocalView, Memory, WithholdCause};
+use crate::{ExcludeLabel, LocalView, Memory, Snapshot, WithholdCause};
 
 const NOW: Timestamp = Timestamp::from_millis(1_000_000);
 
@@ -449,21 +448,6 @@ fn an_eip_that_grows_does_not_change_how_a_held_address_is_announced() {
 }
 
 #[test]
-fn services_that_share_are_announced_from_the_union() {
-    let mut site = site(3, 0);
-    for (name, number, policy, nodes) in [("a", 80, TrafficPolicy::Local, [1]), ("b", 443, TrafficPolicy::Local, [2])] {
-        let ports = BTreeSet::from([Port { transport: Transport::Tcp, number }]);
-        put_service(&mut site, Service { ports, traffic_policy: policy, ..service(name, &[vip(0)]) });
-        put_endpoints(&mut site, name, &nodes);
-    }
-    let owner = owners(&site, vip(0), &views(3));
-    assert!(owner == [node_name(1)] || owner == [node_name(2)]);
-    assert_eq!(reason_at(0, 3, &site), "NoLocalEndpoint");
-    let n = if owner == [node_name(1)] { 1 } else { 2 };
-    assert_eq!(decide_at(n, 3, &site).layer2.get(&vip(0)).unwrap().remarks, [Remark::Union]);
-}
-
-#[test]
 fn older_of_two_services_with_one_port_is_served() {
     let mut site = site(2, 0);
     for (name, created, node) in [("a", 20, 0), ("b", 10, 1)] {
@@ -625,8 +609,8 @@ fn only_a_node_on_the_lan_of_a_subnet_answers_without_it() {
         let (mut site, address) = (site(2, 1), ip("192.0.2.200"));
         site.eips.insert("pool".into(), Arc::new(eip("pool", "192.0.2.192/26")));
         put_service(&mut site, service("s0", &[address]));
-        let lans = has_hellos.then(|| ("eth1".into(), ironlb_model::LanReport::default())).into_iter().collect();
-        site.speakers.insert(node_name(0), Arc::new(SpeakerReport { lans, ..reports(0, nics) }));
+        let lans = has_hellos.then(|| "eth1".into()).into_iter().collect();
+        site.speakers.insert(node_name(0), Arc::new(ironlb_model::SpeakerSummary { lans, ..reports(0, nics) }));
         let mut view = LocalView { candidates: [node_name(1)].into(), ..view(1, 2) };
         view.lans = vec![heard.into_iter().chain([node_address(1)]).collect()];
         // An owner on another LAN stops, because no node there takes an offer.
@@ -649,7 +633,7 @@ fn an_interface_without_a_carrier_stays_the_lan_of_its_subnet_unless_it_is_a_bri
         let (mut site, mut view) = (site(1, 0), view(0, 1));
         site.eips.insert("pool".into(), Arc::new(eip("pool", "192.0.2.192/26")));
         let eth1 = ironlb_model::Interface { up: false, bridge, ..interface("eth1", &["192.0.2.1/24"]) };
-        Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).lans.insert(eth1.name.clone(), Default::default());
+        Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).lans.insert(eth1.name.clone());
         view.interfaces.by_name.insert(eth1.name.clone(), eth1);
         assert_eq!(decide(&site, &view, &Memory::default(), NOW).interfaces.contains(&"eth1".into()), !bridge);
     }

@@ -1,8 +1,8 @@
-use ironlb_model::{Snapshot, Timestamp};
+use ironlb_model::Timestamp;
 
 use super::*;
 use crate::site::{edit_eip, eip, interface, interfaces, ip, node_name, put_service, service, site, variant, vip};
-use crate::{LocalView, Memory, step};
+use crate::{LocalView, Memory, Snapshot, step};
 
 /// Node 0 of two owns the first vip on eth0, and also has a VLAN.
 fn view() -> LocalView {

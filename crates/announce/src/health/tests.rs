@@ -1,8 +1,9 @@
 use std::time::Duration;
 
-use ironlb_model::{Candidacy, DrainCause, Snapshot, WallTime};
+use ironlb_model::{Candidacy, DrainCause, WallTime};
 
 use super::*;
+use crate::Snapshot;
 use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
 use crate::step;
 

@@ -10,12 +10,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ironlb_model::{
-    BlockedPath, Eip, EipName, IpFamily, NamespaceName, NodeName, PathProbe, ProbeTag, Snapshot, SpeakerReport,
-    Timestamp, Transport, fnv,
+    BlockedPath, Eip, EipName, IpFamily, NamespaceName, NodeName, PathProbe, ProbeTag, SpeakerReport, Timestamp,
+    Transport, fnv,
 };
 
 use super::ring::Rings;
 use super::{ConnectionDraining, RuleInputs};
+use crate::Snapshot;
 use crate::forwarding::blocked_paths;
 use crate::vips::Vip;
 

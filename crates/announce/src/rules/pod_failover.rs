@@ -6,10 +6,11 @@ use std::net::{IpAddr, SocketAddr};
 
 use ironlb_model::{
     Endpoints, FailoverPort, IpFamily, NamespaceName, NodeName, Outage, PodFailover, Port, Service, ServiceId,
-    Snapshot, TrafficPolicy, Transport,
+    TrafficPolicy, Transport,
 };
 
 use super::{DeadNodes, MAX_ELEMENTS, RuleInputs, RulePlan};
+use crate::Snapshot;
 use crate::vips::Vip;
 
 /// A Service with more endpoints in one family is left to kube-proxy, because each adds a rule. A subset of its pods

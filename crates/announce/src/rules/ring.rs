@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_model::{
-    Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, SpeakerReport, TrafficPolicy, is_subnet,
+    Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, ReportedInterface, SpeakerSummary, TrafficPolicy,
+    is_subnet,
 };
 
 use super::{RuleInputs, RulePlan};
@@ -19,7 +20,7 @@ const MAX_OTHERS: usize = Hop::MAX_NODES as usize - 1;
 
 /// Another node on a subnet of this node.
 pub(super) struct Member<'a> {
-    report: &'a SpeakerReport,
+    report: &'a SpeakerSummary,
     pub(super) address: IpAddr,
     /// True if its hellos arrive.
     is_heard: bool,
@@ -73,7 +74,7 @@ impl<'a> Rings<'a> {
         let RuleInputs { snapshot, report, .. } = self.inputs;
         let mut nics = member.report.interfaces.iter();
         let nic = nics.find(|nic| nic.prefixes.iter().any(|prefix| prefix.addr() == member.address))?;
-        ring_address(snapshot.nodes.get(&report.node)?, report, &nic.prefixes, IpFamily::of(member.address))
+        ring_address(snapshot.nodes.get(&report.node)?, &report.interfaces, &nic.prefixes, IpFamily::of(member.address))
     }
 
     /// True if more nodes of this LAN serve the vip than a ring can have.
@@ -148,9 +149,10 @@ impl<'a> Rings<'a> {
         let mut others = self.with_connections(vip, lan, |member| self.forwards(member, vip));
         if others.len() > MAX_OTHERS {
             // Give up the connections of nodes that no longer serve the vip.
-            others =
-                self.with_connections(vip, lan, |member| self.forwards(member, vip) && self.serves(member.report, vip));
-            includes_own &= self.serves(own, vip);
+            others = self.with_connections(vip, lan, |member| {
+                self.forwards(member, vip) && self.serves(&member.report.node, vip)
+            });
+            includes_own &= self.serves(&own.node, vip);
         }
         if others.len() > MAX_OTHERS {
             return None;
@@ -178,7 +180,7 @@ impl<'a> Rings<'a> {
     /// The recent owners that may have connections, but would reset those of other nodes.
     fn owners_without_rules<'m>(&self, vip: &Vip<'_>, lan: &'m Members<'a>) -> Vec<&'m Member<'a>> {
         let owners = self.owners_of(vip).filter_map(|node| lan.get(node));
-        owners.filter(|owner| !self.forwards(owner, vip) && self.serves(owner.report, vip)).collect()
+        owners.filter(|owner| !self.forwards(owner, vip) && self.serves(&owner.report.node, vip)).collect()
     }
 
     fn forwards(&self, member: &Member<'_>, vip: &Vip<'_>) -> bool {
@@ -197,21 +199,21 @@ impl<'a> Rings<'a> {
     }
 
     /// True if clients can reach a pod through this node, also one that terminates.
-    fn serves(&self, report: &SpeakerReport, vip: &Vip<'_>) -> bool {
+    fn serves(&self, node: &NodeName, vip: &Vip<'_>) -> bool {
         let has_pod = |(service, endpoints): &Served<'_>| {
-            service.traffic_policy == TrafficPolicy::Cluster || endpoints.is_some_and(|all| all.any_on(&report.node))
+            service.traffic_policy == TrafficPolicy::Cluster || endpoints.is_some_and(|all| all.any_on(node))
         };
         if !vip.is_served_without_endpoints && !vip.served.iter().any(has_pod) {
             return false;
         }
-        match (&vip.eip, self.inputs.snapshot.nodes.get(&report.node)) {
+        match (&vip.eip, self.inputs.snapshot.nodes.get(node)) {
             (Some(eip), Some(node)) => self.may_announce(node, eip),
             _ => true,
         }
     }
 }
 
-fn reports_of_others<'a>(inputs: &RuleInputs<'a>) -> impl Iterator<Item = &'a SpeakerReport> {
+fn reports_of_others<'a>(inputs: &RuleInputs<'a>) -> impl Iterator<Item = &'a SpeakerSummary> {
     inputs.snapshot.speakers.values().map(AsRef::as_ref).filter(|report| report.node != inputs.report.node)
 }
 
@@ -220,7 +222,7 @@ fn members_on<'a>(nic: &Interface, family: IpFamily, inputs: &RuleInputs<'a>) ->
     let mut members = Members::new();
     for report in reports_of_others(inputs) {
         let Some(node) = inputs.snapshot.nodes.get(&report.node) else { continue };
-        let Some(address) = ring_address(node, report, &nic.prefixes, family) else { continue };
+        let Some(address) = ring_address(node, &report.interfaces, &nic.prefixes, family) else { continue };
 
         let is_heard = inputs.heard.get(&nic.name).is_some_and(|heard| heard.contains(&report.node));
         let is_dead = !is_heard && inputs.probes.is_dead(&nic.name, address);
@@ -255,8 +257,8 @@ fn has_only_own_pods(vip: &Vip<'_>, node: &NodeName) -> bool {
 }
 
 /// The address of `node` to which an interface with these prefixes forwards packets.
-fn ring_address(node: &Node, report: &SpeakerReport, prefixes: &[Prefix], family: IpFamily) -> Option<IpAddr> {
-    let addresses = report.interfaces.iter().flat_map(|other| &other.prefixes).map(Prefix::addr);
+fn ring_address(node: &Node, nics: &[ReportedInterface], prefixes: &[Prefix], family: IpFamily) -> Option<IpAddr> {
+    let addresses = nics.iter().flat_map(|other| &other.prefixes).map(Prefix::addr);
     let mut addresses = addresses.filter(|address| IpFamily::of(*address) == family && is_on_link(prefixes, *address));
     // Of two interfaces on one subnet, the one with the InternalIP has the rules.
     addresses.clone().find(|address| node.addresses.contains(address)).or_else(|| addresses.next())

@@ -57,7 +57,7 @@ impl Node0 {
         this
     }
 
-    fn report(&mut self, node: u32) -> &mut SpeakerReport {
+    fn report(&mut self, node: u32) -> &mut ironlb_model::SpeakerSummary {
         Arc::make_mut(self.site.speakers.get_mut(&node_name(node)).unwrap())
     }
 

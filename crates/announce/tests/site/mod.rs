@@ -9,11 +9,13 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use ironlb_model::{
-    ADDRESS_ASSIGNED, AddressRange, Announcement, Asn, BgpReport, Condition, ConditionStatus, Eip, EipName, Endpoint,
-    Endpoints, FamilyPolicy, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName, OptIn,
-    PodKey, Pool, Port, Prefix, ReportedConflict, ReportedInterface, ResourceVersion, RouterIdentity, Service,
-    ServiceId, Snapshot, SpeakerReport, Taken, TrafficPolicy, Transport, WallTime,
+    ADDRESS_ASSIGNED, AddressRange, Announcement, Asn, Condition, ConditionStatus, Eip, EipName, Endpoint, Endpoints,
+    FamilyPolicy, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName, OptIn, PodKey,
+    Pool, Port, Prefix, ReportedInterface, ResourceVersion, RouterIdentity, Service, ServiceId, SpeakerSummary,
+    TrafficPolicy, Transport, WallTime,
 };
+
+type Snapshot = ironlb_model::Snapshot<SpeakerSummary>;
 
 pub(crate) fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()
@@ -143,10 +145,10 @@ pub(crate) fn interfaces(n: u32) -> Interfaces {
 }
 
 /// What the speaker of the `n`th node reports about them.
-pub(crate) fn report(n: u32) -> SpeakerReport {
+pub(crate) fn report(n: u32) -> SpeakerSummary {
     let nics = interfaces(n);
     let suitable: Vec<&Interface> = nics.by_name.values().filter(|i| !i.loopback).collect();
-    SpeakerReport {
+    SpeakerSummary {
         node: node_name(n),
         ready: true,
         macs: suitable.iter().filter_map(|i| i.mac).collect(),
@@ -159,13 +161,13 @@ pub(crate) fn report(n: u32) -> SpeakerReport {
                 prefixes: i.prefixes.clone(),
             })
             .collect(),
-        ..SpeakerReport::default()
+        ..SpeakerSummary::default()
     }
 }
 
-pub(crate) fn reports(n: u32, interfaces: &[(&str, bool, &[&str])]) -> SpeakerReport {
+pub(crate) fn reports(n: u32, interfaces: &[(&str, bool, &[&str])]) -> SpeakerSummary {
     let prefix = |text: &&str| -> Prefix { text.parse().unwrap() };
-    SpeakerReport {
+    SpeakerSummary {
         interfaces: interfaces
             .iter()
             .map(|(name, up, prefixes)| ReportedInterface {
@@ -234,38 +236,9 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
         service.status_writer = Some("kubectl".to_owned());
         service.conditions = vec![condition(ADDRESS_ASSIGNED), condition("Announced")];
     }
-    let services: Vec<IpAddr> = filled.services.values().flat_map(|s| s.addresses().collect::<Vec<_>>()).collect();
-    for report in filled.speakers.values_mut().map(Arc::make_mut) {
-        let vips = || services.iter().copied();
-        report.gateways = [ip("10.255.255.254")].into();
-        report.owned = vips().map(|vip| (vip, "eth0".into())).collect();
-        report.owned_count = 7;
-        report.taken = vips().map(|vip| (vip, Taken::default())).collect();
-        report.epochs = vips().map(|vip| (vip, 7)).collect();
-        report.lans =
-            [("eth0".into(), ironlb_model::LanReport::new(&[node_name(0)].into(), &[node_name(1)].into()))].into();
-        report.conflicts = vips()
-            .map(|vip| ReportedConflict { vip, mac: MacAddr([2; 6]), last_heard: WallTime(1_700_000_000) })
-            .collect();
-        report.bgp = BgpReport {
-            established: std::mem::take(&mut report.bgp.established),
-            routers: std::mem::take(&mut report.bgp.routers),
-            booting: report.bgp.booting,
-            identity: Some(router(9)),
-            sessions: [("p0".to_owned(), Default::default())].into(),
-            down: [("p0".to_owned(), None)].into(),
-            refused: [("p0".to_owned(), "NoAsn".to_owned())].into(),
-            advertised: vips().collect(),
-            advertised_count: 7,
-            looping: [Prefix::default()].into(),
-        };
-    }
     let mut trimmed = filled.clone();
     let services = filled.services.values().filter_map(|service| Service::clone(service).trimmed());
     trimmed.services = services.map(|service| (service.id.clone(), Arc::new(service))).collect();
-    for report in trimmed.speakers.values_mut() {
-        *report = Arc::new(SpeakerReport::clone(report).trimmed());
-    }
     [filled, trimmed]
 }
 
@@ -281,16 +254,16 @@ pub(crate) fn edit_service(site: &mut Snapshot, name: &str, change: impl FnOnce(
     change(Arc::make_mut(site.services.get_mut(&ServiceId::new("default", name)).unwrap()));
 }
 
-pub(crate) fn edit_node(site: &mut Snapshot, n: u32, change: impl FnOnce(&mut Node)) {
+pub(crate) fn edit_node<R>(site: &mut ironlb_model::Snapshot<R>, n: u32, change: impl FnOnce(&mut Node)) {
     change(Arc::make_mut(site.nodes.get_mut(&node_name(n)).unwrap()));
 }
 
-pub(crate) fn edit_eip(site: &mut Snapshot, change: impl FnOnce(&mut Eip)) {
+pub(crate) fn edit_eip<R>(site: &mut ironlb_model::Snapshot<R>, change: impl FnOnce(&mut Eip)) {
     change(Arc::make_mut(site.eips.get_mut(&EipName::from("pool")).unwrap()));
 }
 
 /// Lets the Eip prefer these groups of nodes, best first.
-pub(crate) fn prefer(site: &mut Snapshot, groups: &[&[u32]]) {
+pub(crate) fn prefer<R>(site: &mut ironlb_model::Snapshot<R>, groups: &[&[u32]]) {
     for (rank, nodes) in groups.iter().enumerate() {
         let rank = rank.to_string();
         for node in *nodes {

@@ -32,7 +32,7 @@ pub(crate) fn page() -> Result<String> {
         let schema = &serde_json::to_value(&stored.schema)?["openAPIV3Schema"];
         write!(page, "\n## {kind}\n\n{} `apiVersion: {}/{}`\n", description(schema), crd.spec.group, stored.name)?;
         if kind == "SpeakerSummary" {
-            // It has the fields of a Speaker.
+            // It is internal.
             continue;
         }
 

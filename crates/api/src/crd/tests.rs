@@ -71,6 +71,16 @@ fn both_versions_have_one_schema_but_for_the_interface_rules() {
     }
 }
 
+/// KubeSphere's console offers the provider "OpenELB" only if it can list
+/// `/apis/network.kubesphere.io/v1alpha1/bgpconfs`. `docs/versions.md` promises that.
+#[test]
+fn console_of_kubesphere_can_list_bgpconfs_in_v1alpha1() {
+    let all = crds();
+    let crd = all.iter().find(|crd| crd.metadata.name.as_deref() == Some("bgpconfs.network.kubesphere.io")).unwrap();
+    assert_eq!(crd.spec.scope, "Cluster");
+    assert!(crd.spec.versions.iter().any(|version| version.name == "v1alpha1" && version.served));
+}
+
 #[test]
 fn every_rule_stands_where_it_says() {
     for rule in RULES {

@@ -4,7 +4,7 @@ use crate::testing::*;
 /// The condition `ironlb.io/Announced` of the only Service.
 fn announced(snapshot: &Snapshot) -> Option<(ConditionStatus, String, String)> {
     let plan = planned(snapshot);
-    let condition = Announcers::new(snapshot).condition(&plan.services[0].verdict)?;
+    let condition = Announcers::new(snapshot).condition(&plan.services[0].service.id, &plan.services[0].verdict)?;
     assert_eq!(condition.kind, ANNOUNCED);
     Some((condition.status, condition.reason.into(), condition.message))
 }
@@ -46,6 +46,18 @@ fn condition_says_that_clients_may_not_reach_an_owner() {
     assert_eq!(announced(&one).unwrap().1, "Layer2", "a dead node tests no vips");
 }
 
+#[test]
+fn only_the_service_that_the_owner_does_not_serve_is_not_announced() {
+    for (reporter, service, is_announced) in [("n1", "s", false), ("n1", "other", true), ("n2", "s", true)] {
+        let mut site = holding(&["10.0.0.1"]);
+        add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &[]);
+        add_speaker(&mut site, "n2", &[], &[]);
+        withhold(&mut site, reporter, "10.0.0.1", "NoLocalEndpoint");
+        report(&mut site, reporter).withheld[0].service = Some(ServiceId::new("n", service));
+        assert_eq!(announced(&site).unwrap().1, if is_announced { "Layer2" } else { "NoLocalEndpoint" });
+    }
+}
+
 fn report<'s>(site: &'s mut Snapshot, node: &str) -> &'s mut SpeakerReport {
     std::sync::Arc::make_mut(site.speakers.get_mut(&NodeName::from(node)).unwrap())
 }
@@ -63,7 +75,12 @@ fn answer(site: &mut Snapshot, node: &str, interface: &str) {
 }
 
 fn withhold(site: &mut Snapshot, node: &str, vip: &str, reason: &str) {
-    report(site, node).withheld.push(WithheldVip { vip: ip(vip), reason: reason.to_owned(), message: "m".to_owned() });
+    report(site, node).withheld.push(WithheldVip {
+        vip: ip(vip),
+        service: None,
+        reason: reason.to_owned(),
+        message: "m".to_owned(),
+    });
 }
 
 /// A name, a change of a site, whether the vip counts as announced, the reason, and a part of the message.
@@ -486,7 +503,7 @@ fn condition_has_the_state_of_each_address() {
     advertise(&mut two, "n1", &["10.0.0.1"], &["leaf1"]);
     let report = std::sync::Arc::make_mut(two.speakers.get_mut(&NodeName::from("n1")).unwrap());
     let (reason, message) = ("AddressFamilyNotEnabled".to_owned(), "no session carries the IPv6 address".to_owned());
-    report.withheld = vec![WithheldVip { vip: ip("fd00::1"), reason, message }];
+    report.withheld = vec![WithheldVip { vip: ip("fd00::1"), service: None, reason, message }];
     let message = "10.0.0.1: advertised by at least one node; fd00::1: no node announces the address (n1: no session carries the IPv6 address)";
     assert_eq!(announced(&two), text(ConditionStatus::False, "AddressFamilyNotEnabled", message));
 }
@@ -510,7 +527,8 @@ fn address_on_a_node_counts_as_announced_while_the_node_is_alive() {
     add_node(&mut site, "n1", "10.0.0.1", &[]);
     for (is_ready, reason) in [(true, "OnNode"), (false, "NodeNotReady")] {
         (node(&mut site, "n1").ready, report(&mut site, "n1").ready) = (is_ready, is_ready);
-        let shown = Announcers::new(&site).condition(&planned(&site).services[0].verdict).unwrap();
+        let shown =
+            Announcers::new(&site).condition(&ServiceId::new("n", "s"), &planned(&site).services[0].verdict).unwrap();
         assert_eq!((shown.status == ConditionStatus::True, shown.reason.as_str()), (is_ready, reason));
     }
 }

@@ -56,10 +56,12 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::HeldExcluded { .. } => 45,
         RefusalCause::HeldInConflict { .. } => 46,
         RefusalCause::RequestsSwapped { .. } => 47,
+        RefusalCause::ExternalIpWithSourceRanges { .. } => 48,
+        RefusalCause::CalicoRequest { .. } => 49,
     }
 }
 
-const COUNT: usize = 48;
+const COUNT: usize = 50;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -145,6 +147,8 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::VipInExternalIps { address, by: by() },
         RefusalCause::ExternalIpTaken { address, by: by() },
         RefusalCause::ExternalIpNotAnnounced { address, eip: eip() },
+        RefusalCause::ExternalIpWithSourceRanges { address },
+        RefusalCause::CalicoRequest { address },
         RefusalCause::RequestIgnored { by: RequestSource::Annotation(0), requested: vec![address] },
         RefusalCause::RequestsDisagree { counts: RequestSource::Annotation(0), ignored: RequestSource::LoadBalancerIp },
         RefusalCause::SecondFamilyMissing {

@@ -70,18 +70,58 @@ fn entry_with_the_vip_of_another_service_is_reported_without_names_of_other_tena
 }
 
 #[test]
-fn service_that_lists_an_address_and_requests_none_is_told_how_to_request_it() {
-    let pool = [eip("a", "10.0.0.1-10.0.0.4").default_eip()];
-    let both = || lists("n/s", &["10.0.0.1", "10.0.0.3"]);
-    for (what, service, vip, want) in [
-        ("no request", both(), "10.0.0.2", &["ExternalIpNotAnnounced"][..]),
-        ("a request", both().requested(&["10.0.0.1"]), "10.0.0.1", &[]),
-        ("its own vip", lists("n/s", &["10.0.0.3"]).holds(&["10.0.0.3"]), "10.0.0.3", &[]),
-        ("in no Eip", lists("n/s", &["192.0.2.1"]), "10.0.0.1", &[]),
+fn free_entry_is_a_request_only_for_the_first_address() {
+    let pool = || eip("a", "10.0.0.1-10.0.0.4").default_eip();
+    let s = || lists("n/s", &["192.0.2.1", "10.0.0.3"]);
+    let ranges = |s: Service| s.with(|s| s.source_ranges = Some(Box::default()));
+    let idle = || internal("n/other", &[]);
+    let unannounced = &["ExternalIpNotAnnounced"][..];
+    let unrestricted = &["ExternalIpWithSourceRanges"][..];
+    for (what, pool, service, other, vip, want) in [
+        ("a new Service", pool(), s(), idle(), "10.0.0.3", &[][..]),
+        (
+            "an older Service that takes any address",
+            eip("a", "10.0.0.3"),
+            s().created(9),
+            service("n/o").created(1),
+            "10.0.0.3",
+            &[],
+        ),
+        ("an entry twice", pool(), lists("n/s", &["10.0.0.3", "10.0.0.3"]), idle(), "10.0.0.3", &[]),
+        ("its own vip", pool(), s().holds(&["10.0.0.3"]), idle(), "10.0.0.3", &[]),
+        ("a request", pool(), s().requested(&["10.0.0.1"]), idle(), "10.0.0.1", &[]),
+        ("an address", pool(), s().holds(&["10.0.0.2"]), idle(), "10.0.0.2", unannounced),
+        (
+            "a remembered address",
+            pool(),
+            s().with(|s| s.record = record(&["10.0.0.2"])),
+            idle(),
+            "10.0.0.2",
+            unannounced,
+        ),
+        ("another Service lists it", pool(), s(), internal("m/x", &["10.0.0.3"]), "10.0.0.1", unannounced),
+        ("excluded", pool().exclude("10.0.0.3"), s(), idle(), "10.0.0.1", unannounced),
+        ("reserved", pool().reserve("10.0.0.3", for_service("n/x")), s(), idle(), "10.0.0.1", unannounced),
+        ("source ranges", pool(), ranges(s()), idle(), "10.0.0.1", unrestricted),
+        ("later source ranges", pool(), ranges(s().holds(&["10.0.0.3"])), idle(), "10.0.0.3", unrestricted),
+        (
+            "a holder that would share",
+            pool(),
+            s().ports(&[443]),
+            service("n/x").holds(&["10.0.0.3"]).requested(&["10.0.0.3"]),
+            "10.0.0.1",
+            &["ExternalIpTaken"],
+        ),
     ] {
-        let plan = planned(&snapshot(&pool, &[service]));
+        let plan = planned(&snapshot(&[pool], &[service, other]));
         assert_eq!((vips(&plan, "n/s"), reasons(&plan, "n/s")), (ips(&[vip]), want.to_vec()), "{what}");
-        let advice = "ironlb.io/addresses: 10.0.0.1";
-        assert_eq!(notes(&plan, "n/s").contains(advice), !want.is_empty(), "{what}");
     }
+}
+
+#[test]
+fn entry_is_no_consent_to_share() {
+    let holder = lists("n/s", &["10.0.0.3"]).holds(&["10.0.0.3"]);
+    let newcomer = service("n/new").requested(&["10.0.0.3"]).ports(&[443]);
+    let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.4")], &[holder, newcomer]));
+    assert_eq!(reasons(&plan, "n/new"), ["SharingNotRequested"]);
 }

@@ -427,3 +427,13 @@ fn class_of_another_load_balancer_is_taken_over_only_after_its_removal() {
         assert_eq!(reasons(&planned(&snapshot), "n/s").concat(), reason, "{class}");
     }
 }
+
+#[test]
+fn request_for_calico_is_reported_until_the_service_has_the_address() {
+    for (held, want) in [("10.0.0.1", &["CalicoRequest"][..]), ("10.0.0.3", &[])] {
+        let mut service = service("n/s").holds(&[held]);
+        service.details.get_or_insert_default().of_calico = [ip("10.0.0.3")].into();
+        let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.4")], &[service]));
+        assert_eq!((vips(&plan, "n/s"), reasons(&plan, "n/s")), (ips(&[held]), want.to_vec()));
+    }
+}

@@ -27,10 +27,10 @@ fn address_is_shared_only_if_both_request_it_with_different_ports() {
         ("never shared", Sharing::Never, web(), new("n/s"), "SharingForbidden"),
         ("one namespace, another", Sharing::Namespace, web(), new("m/s"), "SharingForbidden"),
         ("one namespace, the same", Sharing::Namespace, web(), new("n/s"), ""),
-        ("Local joins Cluster", Sharing::Cluster, web(), local(new("n/s"), "a"), "SharingWouldMoveOwner"),
-        ("Cluster joins Local", Sharing::Cluster, local(web(), "a"), new("n/s"), "SharingWouldMoveOwner"),
+        ("Local joins Cluster", Sharing::Cluster, web(), local(new("n/s"), "a"), ""),
+        ("Cluster joins Local", Sharing::Cluster, local(web(), "a"), new("n/s"), ""),
         ("Local, the same pods", Sharing::Cluster, local(web(), "a"), local(new("n/s"), "a"), ""),
-        ("Local, other pods", Sharing::Cluster, local(web(), "a"), local(new("n/s"), "b"), "SharingWouldMoveOwner"),
+        ("Local, other pods", Sharing::Cluster, local(web(), "a"), local(new("n/s"), "b"), ""),
         (
             "Local, another namespace's pods",
             Sharing::Cluster,
@@ -50,6 +50,27 @@ fn address_is_shared_only_if_both_request_it_with_different_ports() {
         assert_eq!(verdict.vips.len(), usize::from(want.is_empty()), "{what}");
         assert!(verdict.vips.iter().all(|vip| vip.shared_with == Some(ServiceId::new("n", "web"))));
         assert!(plan.services.iter().all(|s| s.verdict.ours.is_err() || s.verdict.released.is_empty()), "{what}");
+    }
+}
+
+#[test]
+fn services_with_different_nodes_share_only_in_one_namespace_and_with_consent() {
+    type Change = fn(Service) -> Service;
+    let key: Change = |s| s.key("k");
+    let openelb: Change = |s| s.with(|s| s.opt_in = OptIn::OpenElb);
+    let only_request: Change = |s| s.with(|s| s.opt_in = OptIn::Ours);
+    for (what, id, first, second, want) in [
+        ("the same key", "n/s", key, key, ""),
+        ("OpenELB's annotations", "n/s", openelb, openelb, ""),
+        ("another namespace", "m/s", key, key, "SharingWouldMoveOwner"),
+        ("two Gateways of Envoy", "n/s", only_request, only_request, "SharingWouldMoveOwner"),
+        ("the holder has not consented", "n/s", only_request, openelb, "SharingWouldMoveOwner"),
+    ] {
+        let holder = first(service("n/web").holds(&["10.0.0.1"]).requested(&["10.0.0.1"]));
+        let newcomer = second(service(id).requested(&["10.0.0.1"]).ports(&[25]));
+        let pool = eip("a", "10.0.0.1-10.0.0.9").with(|e| e.sharing = Sharing::Cluster);
+        let plan = planned(&snapshot(&[pool], &[holder, newcomer.with(|s| s.traffic_policy = TrafficPolicy::Local)]));
+        assert_eq!(reasons(&plan, id).join(","), want, "{what}");
     }
 }
 
@@ -174,7 +195,7 @@ fn each_of_many_holders_can_refuse_a_new_service() {
         (|s| s.opt_in = OptIn::Other, "RequestTaken"),
         (|s| s.requested.clear(), "SharingNotRequested"),
         (|s| s.id.namespace = "m".into(), "SharingForbidden"),
-        (|s| s.traffic_policy = TrafficPolicy::Local, "SharingWouldMoveOwner"),
+        (|s| (s.traffic_policy, s.opt_in) = (TrafficPolicy::Local, OptIn::Ours), "SharingWouldMoveOwner"),
     ];
     let pool = eip("a", "10.0.0.1-10.0.0.9").with(|e| e.sharing = Sharing::Namespace);
     for (change, want) in rows {

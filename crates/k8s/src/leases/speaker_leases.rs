@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ironlb_host::Backoff;
 use ironlb_host::clock::{now, sleep_until, wall_time};
-use ironlb_model::{NodeName, Snapshot, SpeakerReport, WallTime};
+use ironlb_model::{NodeName, Reported, Snapshot, SpeakerSummary, WallTime};
 use ironlb_translate::parse_version;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -199,8 +199,8 @@ impl Observer {
     }
 }
 
-fn ready_nodes<K: Kind<Key = NodeName, Value = SpeakerReport>>(reports: &Store<K>) -> BTreeSet<NodeName> {
-    reports.objects().into_iter().filter(|(_, report)| report.ready).map(|(node, _)| node).collect()
+fn ready_nodes<K: Kind<Key = NodeName, Value: Reported>>(reports: &Store<K>) -> BTreeSet<NodeName> {
+    reports.objects().into_iter().filter(|(_, report)| report.is_ready()).map(|(node, _)| node).collect()
 }
 
 /// The nodes that are ready according to their Speaker or their summary.
@@ -326,7 +326,7 @@ impl SilentSpeakers {
     }
 
     /// Treats the reports of silent speakers as expired. Starts or stops the lists, as the state of this node needs it.
-    pub(crate) fn apply(&self, snapshot: &mut Snapshot) {
+    pub(crate) fn apply(&self, snapshot: &mut Snapshot<SpeakerSummary>) {
         let is_leaving = snapshot.nodes.get(&self.own).is_some_and(|node| node.cordoned || node.drain.is_some());
         // After a power cut of the whole cluster, all reports look current.
         let is_booting = snapshot.speakers.get(&self.own).is_some_and(|report| report.bgp.booting);

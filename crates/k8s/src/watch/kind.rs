@@ -55,7 +55,14 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
 }
 
 /// The name of a node, and the status that its speaker has written.
-pub type NodeStatus = (String, Arc<api::SpeakerStatus>);
+pub type NodeStatus = (String, Arc<OwnStatus>);
+
+/// A status that a speaker writes.
+#[derive(Debug, Clone, PartialEq)]
+pub enum OwnStatus {
+    Speaker(Box<api::SpeakerStatus>),
+    Summary(Box<api::SummaryStatus>),
+}
 
 #[derive(Debug, Clone)]
 pub struct Reading<K: Kind> {
@@ -195,7 +202,7 @@ kind! {
 }
 
 kind! {
-    Summaries, "speakersummaries", api::SpeakerSummary => SpeakerReport,
+    Summaries, "speakersummaries", api::SpeakerSummary => model::SpeakerSummary,
     key: (node, NodeName, named),
     object: None,
     read: |object| (translate::speaker_summary(object), Vec::new()),
@@ -210,11 +217,11 @@ kind! {
 }
 
 fn speaker_status(object: api::Speaker) -> Option<NodeStatus> {
-    object.metadata.name.zip(object.status.map(Arc::new))
+    Some((object.metadata.name?, Arc::new(OwnStatus::Speaker(object.status?.into()))))
 }
 
 fn summary_status(object: api::SpeakerSummary) -> Option<NodeStatus> {
-    object.metadata.name.zip(object.status.map(Arc::new))
+    Some((object.metadata.name?, Arc::new(OwnStatus::Summary(object.status?.into()))))
 }
 
 #[derive(Debug, Clone)]

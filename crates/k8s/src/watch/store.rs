@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use ironlb_api::SpeakerStatus;
 use ironlb_host::clock::now;
 use ironlb_model::{Issue, NodeName, ResourceVersion, Timestamp};
 use tokio::time::Instant;
@@ -13,7 +12,7 @@ use crate::client::counters::WatchCounters;
 use crate::sync::{Signal, locked};
 use crate::watch::contact::Followed;
 use crate::watch::freshness::{Doubt, Freshness};
-use crate::watch::kind::{Kind, NodeStatus, Reading};
+use crate::watch::kind::{Kind, NodeStatus, OwnStatus, Reading};
 
 /// The objects of one kind, translated.
 ///
@@ -37,7 +36,7 @@ struct Contents<K: Kind> {
     issues: BTreeMap<K::Key, Vec<Issue>>,
     /// The uids of the objects that cannot be read.
     unreadable: BTreeMap<K::Key, String>,
-    own: BTreeMap<K::Key, Arc<SpeakerStatus>>,
+    own: BTreeMap<K::Key, Arc<OwnStatus>>,
     version: ResourceVersion,
     has_listed: bool,
     /// When the API server accepted the watch that is open now.
@@ -52,7 +51,7 @@ pub(crate) struct Listing<K: Kind> {
     objects: BTreeMap<K::Key, Arc<K::Value>>,
     issues: BTreeMap<K::Key, Vec<Issue>>,
     unreadable: BTreeMap<K::Key, String>,
-    own: BTreeMap<K::Key, Arc<SpeakerStatus>>,
+    own: BTreeMap<K::Key, Arc<OwnStatus>>,
 }
 
 impl<K: Kind> Listing<K> {
@@ -113,11 +112,11 @@ impl<K: Kind> Store<K> {
 
     /// The part of this object that the speaker of this node writes, as the API server has it.
     #[must_use]
-    pub fn own_status(&self, key: &K::Key) -> Option<Arc<SpeakerStatus>> {
+    pub fn own_status(&self, key: &K::Key) -> Option<Arc<OwnStatus>> {
         self.contents().own.get(key).cloned()
     }
 
-    fn status_if_own(&self, of_node: Option<NodeStatus>) -> Option<Arc<SpeakerStatus>> {
+    fn status_if_own(&self, of_node: Option<NodeStatus>) -> Option<Arc<OwnStatus>> {
         let (node, status) = of_node?;
         (node == self.node.as_ref()?.as_str()).then_some(status)
     }

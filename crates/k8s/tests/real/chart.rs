@@ -85,7 +85,7 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
     // The usual writes of a speaker.
     for outcome in [
         answer(async || writer.apply_speaker(&own, &nothing).await).await,
-        answer(async || writer.apply_summary(&own, &nothing).await).await,
+        answer(async || writer.apply_summary(&own, &Default::default()).await).await,
     ] {
         ensure!(!matches!(outcome, Outcome::Refused { .. } | Outcome::Gone), "{outcome:?}");
     }
@@ -97,7 +97,7 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
             format!("may only write Speaker {OWN}"),
         ),
         (
-            refusal(async || writer.apply_summary(&other, &nothing).await).await?,
+            refusal(async || writer.apply_summary(&other, &Default::default()).await).await?,
             format!("may only write SpeakerSummary {OWN}"),
         ),
     ];

@@ -279,10 +279,8 @@ async fn statuses_and_finalizers(admin: &Client, writer: &Writer) -> Result<()> 
         &json!({"apiVersion": "ironlb.io/v1alpha1", "kind": "Speaker", "metadata": {"name": "new"}}),
     )
     .await?;
-    // The last node has only a summary, with a condition that the controller may not write.
-    let condition = json!({"type": "X", "status": "True", "reason": "X", "message": "",
-                           "lastTransitionTime": "2026-01-02T03:04:05Z"});
-    let ready: ironlb_api::SpeakerStatus = serde_json::from_value(json!({"ready": true, "conditions": [condition]}))?;
+    // The last node has only a summary.
+    let ready = ironlb_api::SummaryStatus { ready: Some(true), ..Default::default() };
     written("summary", async || Writer::new(admin.clone()).apply_summary(&"orphan".into(), &ready).await).await?;
     for node in [NAME, "new", "orphan"] {
         written("Speaker", async || writer.expire_speaker(&node.into()).await).await?;

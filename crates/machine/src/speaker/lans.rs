@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::{Announcements, WithholdCause};
+use ironlb_announce::{Announcements, Snapshot, WithholdCause};
 use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
-use ironlb_model::{Candidacy, Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
+use ironlb_model::{Candidacy, Interface, InterfaceName, MacAddr, NodeName, Prefix, Taken};
 
 use super::{Life, Speaker};
 use crate::{Event, HandOver, Output};
@@ -97,9 +97,7 @@ impl Speaker {
     /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a
     /// wrong MAC address.
     pub(super) fn correct_wrong_answers(&mut self, snapshot: &Snapshot) {
-        let withheld = snapshot.speakers.values().flat_map(|report| &report.withheld);
-        let wrong = withheld.filter(|withheld| withheld.is_failed_probe()).map(|withheld| withheld.vip);
-        let wrong: BTreeSet<IpAddr> = wrong.collect();
+        let wrong: BTreeSet<IpAddr> = snapshot.speakers.values().flat_map(|one| &one.failed_probes).copied().collect();
         for vip in wrong.difference(&self.answered_wrongly) {
             if let Some(interface) = self.memory.answering.get(vip) {
                 self.outputs.push_back(Output::Announce(interface.clone(), [*vip].into()));

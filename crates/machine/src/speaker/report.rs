@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::{Announcements, MAX_OWNED, drain};
-use ironlb_model::{
-    Carrier, InterfaceName, LanReport, MacAddr, NodeName, ReportedInterface, Snapshot, SpeakerReport, WallTime,
-};
+use ironlb_announce::{Announcements, MAX_OWNED, Snapshot, drain};
+use ironlb_model::{Carrier, InterfaceName, LanReport, NodeName, SpeakerReport, WallTime};
 
 use super::{Life, Speaker};
 use crate::{MissingHellos, Report};
@@ -69,7 +67,6 @@ impl Speaker {
         let mut members: BTreeSet<NodeName> = self.members().map(|(node, _)| node.clone()).collect();
         members.insert(self.config.node.clone());
         Report {
-            macs: self.macs_of(&shared.interfaces),
             members,
             services,
             missing_hellos: self.long_missing_hellos(),
@@ -105,7 +102,7 @@ impl Speaker {
         if matches!(self.life, Life::Leaving { .. })
             && let Some(last) = snapshot.speakers.get(&self.config.node)
         {
-            for name in last.lans.keys() {
+            for name in &last.lans {
                 if self.down_since.contains_key(name) {
                     hears.insert(name.clone(), BTreeSet::new());
                 }
@@ -116,16 +113,6 @@ impl Speaker {
             hears.insert(name.clone(), lan.members().heard().cloned().collect());
         }
         hears
-    }
-
-    fn macs_of(&self, interfaces: &[ReportedInterface]) -> BTreeMap<InterfaceName, MacAddr> {
-        let mut macs = BTreeMap::new();
-        for ReportedInterface { name, .. } in interfaces {
-            if let Some(mac) = self.interfaces.by_name.get(name).and_then(|interface| interface.mac) {
-                macs.insert(name.clone(), mac);
-            }
-        }
-        macs
     }
 
     fn long_missing_hellos(&self) -> BTreeMap<InterfaceName, (MissingHellos, WallTime)> {

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{LocalView, LostNodes};
+use ironlb_announce::{LocalView, LostNodes, Snapshot};
 use ironlb_membership::{Expected, Lan};
 use ironlb_model::{
-    Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix, Snapshot, SpeakerReport, is_same_lan, subnets,
+    Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix, SpeakerSummary, is_same_lan, subnets,
 };
 
 use super::Speaker;
@@ -150,7 +150,7 @@ impl Speaker {
     /// True if the report of another living speaker says that it sends hellos on the LAN of this interface.
     pub(super) fn has_sender_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> bool {
         let own = self.subnets(interface);
-        let sends = |report: &SpeakerReport| report.lans_with(&own).any(|interface| interface.up);
+        let sends = |report: &SpeakerSummary| report.lans_with(&own).any(|interface| interface.up);
         self.others_on(interface, snapshot).any(|other| snapshot.is_electable(&other.node) && sends(other))
     }
 
@@ -159,7 +159,7 @@ impl Speaker {
         &'a self,
         interface: &InterfaceName,
         snapshot: &'a Snapshot,
-    ) -> impl Iterator<Item = &'a SpeakerReport> + use<'a> {
+    ) -> impl Iterator<Item = &'a SpeakerSummary> + use<'a> {
         let own = self.subnets(interface);
         let others = snapshot.speakers.values().map(Arc::as_ref).filter(|report| report.node != self.config.node);
         others.filter(move |report| report.interfaces.iter().any(|interface| is_same_lan(&interface.prefixes, &own)))
@@ -189,6 +189,6 @@ impl Speaker {
     }
 }
 
-fn sends_on(report: &SpeakerReport, own: &[Prefix]) -> bool {
+fn sends_on(report: &SpeakerSummary, own: &[Prefix]) -> bool {
     report.lans_with(own).next().is_some()
 }

@@ -11,10 +11,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ConnectionDraining, ExcludeLabel, PathChecks};
+use ironlb_announce::{Boot, ConnectionDraining, ExcludeLabel, PathChecks, Snapshot};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Pace, Speaker};
 use ironlb_membership::{Config, Hello, Keys, Notice, RemarkKind, Timing};
-use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
+use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, SpeakerReport, SplitMix64, Timestamp};
 
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;

@@ -2,7 +2,8 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{IpFamily, Service, Snapshot, TrafficPolicy};
+use ironlb_announce::Snapshot;
+use ironlb_model::{IpFamily, Service, TrafficPolicy};
 
 use crate::cluster::{CLUSTER, Cluster, FRONT, Lan, lan_of};
 use crate::network::GATEWAY;

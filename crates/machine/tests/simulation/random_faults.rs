@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ironlb_announce::Snapshot;
 use ironlb_model::{
-    Announcement, Asn, BgpConf, BgpPeer, Eip, IpFamily, LocalBgpConfig, Neighbor, Peering, Snapshot, SplitMix64,
-    TrafficPolicy,
+    Announcement, Asn, BgpConf, BgpPeer, Eip, IpFamily, LocalBgpConfig, Neighbor, Peering, SplitMix64, TrafficPolicy,
 };
 use proptest::prelude::*;
 

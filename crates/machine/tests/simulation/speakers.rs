@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, MAX_OWNED};
+use ironlb_announce::{Boot, ExcludeLabel, MAX_OWNED, Snapshot};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
-use ironlb_model::{InterfaceName, MacAddr, Snapshot, Timestamp, TrafficPolicy, WithheldVip};
+use ironlb_model::{InterfaceName, MacAddr, Timestamp, TrafficPolicy};
 
 use crate::cluster::{key, with_first_key};
 use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
@@ -277,11 +277,9 @@ fn a_vip_without_an_answer_is_announced_again_after_each_report() {
     lan.run(Duration::from_secs(3), |_| {});
     assert_eq!(lan.answering(vip(0)), [0].into());
     let before = lan.announcements;
-    let fault = WithheldVip { vip: vip(0), reason: "NoArpReply".to_owned(), message: String::new() };
-    for (withheld, announcements) in [(vec![fault.clone()], 1), (vec![fault.clone()], 1), (vec![], 1), (vec![fault], 2)]
-    {
+    for (has_failed, announcements) in [(true, 1), (true, 1), (false, 1), (true, 2)] {
         let mut report = crate::site::report(1);
-        report.withheld = withheld;
+        report.failed_probes.extend(has_failed.then_some(vip(0)));
         site.speakers.insert(node_name(1), Arc::new(report));
         lan.show(&site);
         lan.run(Duration::from_secs(1), |_| {});

@@ -347,8 +347,8 @@ reasons! {
             "Follow the instructions in the message. To free the address instead, request another one for the Service \
              that has it.",
             "eip.md#sharing-an-address";
-        PortConflict: Error, "Two Services have the same address, and the same port or different traffic policies.",
-            "Change the port or `externalTrafficPolicy`, or request another address.", "eip.md#sharing-an-address";
+        PortConflict: Error, "Two Services have the same address, and use the same port or need different nodes.",
+            "Change the port, allow the sharing as the message says, or request another address.", "eip.md#sharing-an-address";
         ExternalIpConflict: Error, "One Service lists the address of another in `spec.externalIPs`, and may receive \
              its traffic.",
             "Remove the entry. An administrator can find both Services with `ironlb explain`.",
@@ -391,7 +391,8 @@ reasons! {
              `ironlb.io/announce: Always`.";
         NoLocalEndpoint: Error, "`externalTrafficPolicy` is `Local`, and no node that could announce the address has a \
              ready pod.",
-            "Run a pod on such a node, or set the policy to `Cluster`. `ironlb explain` lists the nodes.",
+            "Run a pod on such a node, or set the policy to `Cluster`. `ironlb explain` lists the nodes. If Services \
+             share the address, use pod affinity to run their pods on the same nodes.",
             "concepts.md#traffic-policy";
         NoArpReply: Error, "A node answers for the address, but other nodes get no ARP or NDP reply.",
             "Check the network between the nodes. On Wi-Fi, set the interface to promiscuous mode. On a hypervisor or \

@@ -42,7 +42,9 @@ impl Site {
         let mut messages = Vec::new();
         // A controller writes the status of an Eip only once a second.
         for _ in 0..2 {
-            for planned in settle(&mut self.0, &mut memory(), seconds(0)).into_iter().flat_map(|step| step.actions) {
+            let mut memory = memory();
+            let steps = [0, 30].map(|at| settle(&mut self.0, &mut memory, seconds(at)));
+            for planned in steps.into_iter().flatten().flat_map(|step| step.actions) {
                 if let Action::Emit(event) = planned.action {
                     messages.push(event.message);
                 }
@@ -136,7 +138,8 @@ fn any_doubt_keeps_the_address_also_after_it_has_ended() {
             message: String::new(),
         });
     }
-    let rows: [(&str, Change); 22] = [
+    let rows: [(&str, Change); 23] = [
+        ("one sharer lists the address", |site| site.service("b").external_ips = ips(&[OLD])),
         ("one sharer requests the address", |site| site.service("b").requested = ips(&[OLD])),
         ("one sharer has a request that fails", |site| site.service("b").requested = ips(&["203.0.113.1"])),
         ("the sharers may not share again", |site| site.eip().sharing = Sharing::Never),
@@ -179,11 +182,38 @@ fn any_doubt_keeps_the_address_also_after_it_has_ended() {
 }
 
 #[test]
+fn split_of_an_eip_moves_no_service() {
+    let (mut site, mut memory) = (Site::corrected(), memory());
+    let steps = settle(&mut site.0, &mut memory, seconds(0));
+    assert!(steps.last().unwrap().next_wake.is_some_and(|at| at <= seconds(30)));
+    settle(&mut site.0, &mut memory, seconds(15));
+
+    site.add_eip("routed", WRONG);
+    for at in [16, 60] {
+        settle(&mut site.0, &mut memory, seconds(at));
+    }
+    assert_eq!(site.addresses(), [OLD, OLD]);
+    assert!(site.condition("a").message.contains("from Eip routed"));
+}
+
+#[test]
+fn new_service_takes_no_address_from_one_that_waits_for_its_move() {
+    let mut site = Site::corrected();
+    site.set_range(NEW);
+    site.0.services.insert(ServiceId::new("n", "c"), service("n/c").into());
+    site.reconcile();
+    assert_eq!(site.addresses(), [NEW, NEW]);
+}
+
+#[test]
 fn sharer_follows_after_a_failed_write() {
     for failed in ["a", "b"] {
         let mut site = Site::corrected();
         let before = site.service(failed).clone();
-        site.0 = carried_out(&site.0, &step(&site.0, &mut memory(), seconds(0)), &mut memory(), seconds(0));
+        let mut memory = memory();
+        settle(&mut site.0, &mut memory, seconds(0));
+        site.0 = carried_out(&site.0, &step(&site.0, &mut memory, seconds(30)), &mut memory, seconds(30));
+        assert_eq!(site.addresses(), [NEW, NEW]);
         *site.service(failed) = before;
         site.reconcile();
         assert_eq!(site.addresses(), [NEW, NEW], "{failed}");

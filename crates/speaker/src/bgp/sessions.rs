@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{BgpPlan, Established};
+use ironlb_announce::{BgpPlan, Established, Snapshot};
 use ironlb_bgp::{Bgp, Leave, SessionStatus, Setup, Status};
 use ironlb_bgp_proto::State;
-use ironlb_model::{NodeName, Routes, Snapshot};
+use ironlb_model::{NodeName, Routes};
 use tokio::sync::watch;
 use tracing::{info, warn};
 

@@ -1,6 +1,6 @@
 use ironlb_model::{
     Chain, Disposition, DrainCause, IngressAddress, IpFamily, MatchOption, Pattern, Peering, PrefixRange, RouteAction,
-    RouteCondition, Selector, SetOption, Statement, TrafficPolicy, WithheldVip,
+    RouteCondition, Selector, SetOption, Statement, TrafficPolicy,
 };
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -27,8 +27,7 @@ fn everything(nodes: u32, services: u32, number: u32) -> Snapshot {
     if nodes > 0 {
         site::edit_node(&mut all, 0, |node| node.drain = Some(DrainCause::Shutdown));
         let report = Arc::make_mut(all.speakers.get_mut(&site::node_name(0)).expect("just made"));
-        report.owned.insert(site::vip(number), "eth0".into());
-        report.withheld.push(WithheldVip { vip: site::vip(1), reason: "NoMatchingEip".into(), message: "ü".into() });
+        report.recently_owned.insert(site::vip(number));
     }
     if services > 0 {
         site::edit_service(&mut all, "s0", |service| {

@@ -250,3 +250,11 @@ fn misspelled_annotation_of_ironlb_is_reported() {
         assert_eq!(service(&object).1.len(), issues, "{name}: {value}");
     }
 }
+
+#[test]
+fn the_annotation_of_calico_is_read_but_is_no_request() {
+    let annotations = json!({"projectcalico.org/loadBalancerIPs": r#"["192.0.2.7", "2001:db8::7"]"#});
+    let (read, _) = read(json!({"metadata": {"annotations": annotations}}));
+    assert!(read.requested.is_empty());
+    assert_eq!(read.details.unwrap().of_calico.to_vec(), addresses(&["192.0.2.7", "2001:db8::7"]));
+}

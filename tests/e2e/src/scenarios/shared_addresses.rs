@@ -48,13 +48,13 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let third = asks("third", CLUSTER, "UDP", 80).in_namespace("other").has(CLUSTER, "Shared", &[HIDDEN]);
     // Of two Services from the same second, the first one by name counts as older. No name here sorts before "second".
     let twin = asks("twin", CLUSTER, "TCP", 80);
-    let local = asks("local", CLUSTER, "TCP", 8443).with("externalTrafficPolicy", json!("Local"));
+    let local = asks("local", CLUSTER, "TCP", 8443).in_namespace("other").with("externalTrafficPolicy", json!("Local"));
     let not_alone = asks("not-alone", NEVER, "TCP", 443);
     let newcomers = [
         second.clone(),
         third.clone(),
         twin.clone().waits("AddressTaken", &[CLUSTER, by_first, "80/TCP"]),
-        local.clone().waits("AddressTaken", &[CLUSTER, by_first, "externalTrafficPolicy"]),
+        local.clone().waits("AddressTaken", &[CLUSTER, HIDDEN, "one namespace"]),
         asks("neighbor", NAMESPACE, "TCP", 443).has(NAMESPACE, "Shared", &["shared-addresses/namesake"]),
         asks("other-namespace", NAMESPACE, "TCP", 443)
             .in_namespace("other")

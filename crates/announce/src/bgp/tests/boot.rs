@@ -11,7 +11,7 @@ fn current_view() -> LocalView {
     LocalView { current_since: Some(at(0)), kube_proxy: Some(true), ..view(0, 2) }
 }
 
-fn other(site: &mut Snapshot) -> &mut ironlb_model::SpeakerReport {
+fn other(site: &mut Snapshot) -> &mut ironlb_model::SpeakerSummary {
     Arc::make_mut(site.speakers.get_mut(&node_name(1)).unwrap())
 }
 

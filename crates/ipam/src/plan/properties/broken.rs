@@ -44,7 +44,7 @@ fn ignoring_other_services(snapshot: &Snapshot) -> Plan {
         alone.services.retain(|id, _| *id == service.id);
         real_planner(&alone).services
     });
-    Plan { services: services.collect() }
+    Plan { services: services.collect(), ..Plan::default() }
 }
 
 /// A disabled or deleted Eip still allocates addresses.

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Endpoint, Endpoints, Snapshot};
+use ironlb_announce::Snapshot;
+use ironlb_model::{Endpoint, Endpoints};
 
 use super::{Bug, CLUSTER, Cluster, Event, Message, Pid};
 use crate::network::GATEWAY;
@@ -93,9 +94,9 @@ impl Cluster {
         };
         process.report.end(if is_reached { Ok(()) } else { Err(Duration::ZERO) }, now);
         if is_reached {
-            let trimmed = stored.insert(report).clone().trimmed();
-            if self.site.speakers.get(&name).is_none_or(|before| **before != trimmed) {
-                Arc::make_mut(&mut self.site).speakers.insert(name, Arc::new(trimmed));
+            let summary = ironlb_model::SpeakerSummary::from(&*stored.insert(report));
+            if self.site.speakers.get(&name).is_none_or(|before| **before != summary) {
+                Arc::make_mut(&mut self.site).speakers.insert(name, Arc::new(summary));
                 self.summary_writes += 1;
                 self.has_changed = true;
             }

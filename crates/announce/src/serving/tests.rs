@@ -1,0 +1,86 @@
+use std::collections::BTreeSet;
+
+use ironlb_model::{OptIn, Port, Selector, Service, ServiceId, Timestamp, TrafficPolicy, Transport, WallTime};
+
+use crate::decide::decide;
+use crate::site::{edit_eip, edit_node, endpoints, interfaces, node_name, put_service, service, site, vip};
+use crate::{LocalView, Memory, Snapshot};
+
+/// A Service as `namespace/name`, whether it is `Local`, and the nodes with its pods.
+type Holder = (&'static str, bool, &'static [u32]);
+
+/// Adds Services with OpenELB's annotations that share one vip. The first one is the oldest.
+pub(crate) fn sharing(mut site: Snapshot, holders: &[Holder]) -> Snapshot {
+    for ((id, is_local, nodes), number) in holders.iter().zip(1..) {
+        let id = ServiceId::parse(id).unwrap();
+        let service = Service {
+            id: id.clone(),
+            created: WallTime(number.into()),
+            opt_in: if id.name == "without-consent" { OptIn::Ours } else { OptIn::OpenElb },
+            ports: [Port { transport: Transport::Tcp, number }].into(),
+            traffic_policy: if *is_local { TrafficPolicy::Local } else { TrafficPolicy::Cluster },
+            ..service("", &[vip(0)])
+        };
+        put_service(&mut site, service.trimmed().unwrap());
+        site.endpoints.insert(id, endpoints(nodes).into());
+    }
+    site
+}
+
+/// The owner after node 0 has had the vip, and each Service that is reported as not served, with its message.
+fn outcome(site: &Snapshot, alive: u32) -> (Vec<u32>, Vec<(String, String)>) {
+    let (mut owners, mut unserved) = (Vec::new(), Vec::new());
+    for node in 0..alive {
+        let view = LocalView {
+            interfaces: interfaces(node),
+            candidates: (0..alive).map(node_name).collect(),
+            owners: [(vip(0), node_name(0))].into(),
+            ..LocalView::new(node_name(node))
+        };
+        let decided = decide(site, &view, &Memory::default(), Timestamp::ZERO);
+        owners.extend(decided.layer2.contains_key(&vip(0)).then_some(node));
+        let reported = decided.report.withheld.into_iter();
+        unserved.extend(reported.filter_map(|why| Some((why.service?.name.to_string(), why.message))));
+    }
+    (owners, unserved)
+}
+
+#[test]
+fn each_service_narrows_the_nodes_unless_none_would_remain() {
+    /// A name, the Services, the number of living nodes, the owner, and the Services that it does not serve.
+    type Row = (&'static str, &'static [Holder], u32, u32, &'static [&'static str]);
+    let rows: [Row; 9] = [
+        ("a common node", &[("n/a", true, &[0, 1, 2]), ("n/b", true, &[2, 3])], 4, 2, &[]),
+        ("with Cluster", &[("n/a", false, &[0]), ("n/b", true, &[3])], 4, 3, &[]),
+        ("no common node", &[("n/a", true, &[1]), ("n/b", true, &[2])], 4, 1, &["b"]),
+        ("a third one", &[("n/a", true, &[0, 1]), ("n/b", true, &[2]), ("n/c", true, &[1])], 4, 1, &["b"]),
+        ("the common node is dead", &[("n/a", true, &[1, 3]), ("n/b", true, &[2, 3])], 3, 1, &["b"]),
+        ("the oldest has no pod", &[("n/a", true, &[]), ("n/b", true, &[2])], 4, 2, &[]),
+        ("another namespace", &[("n/a", true, &[0, 1]), ("m/b", true, &[1])], 4, 0, &["b"]),
+        ("only another namespace has pods", &[("n/a", true, &[]), ("m/b", true, &[1])], 4, 1, &[]),
+        ("no consent", &[("n/a", false, &[0]), ("n/without-consent", true, &[1])], 4, 0, &["without-consent"]),
+    ];
+    for (what, holders, alive, owner, unserved) in rows {
+        let (owners, reported) = outcome(&sharing(site(4, 0), holders), alive);
+        let names: Vec<&str> = reported.iter().map(|(name, _)| name.as_str()).collect();
+        assert_eq!((owners, names), (vec![owner], unserved.to_vec()), "{what}");
+    }
+}
+
+#[test]
+fn a_common_node_that_may_not_announce_does_not_count() {
+    let mut site = sharing(site(4, 0), &[("n/a", true, &[1, 3]), ("n/b", true, &[3])]);
+    edit_node(&mut site, 1, |node| node.labels = [("edge", "yes")].into());
+    edit_eip(&mut site, |eip| eip.node_selector = Some(Selector::labels([("edge".into(), "yes".into())].into())));
+    assert_eq!(outcome(&site, 4).0, [1]);
+}
+
+#[test]
+fn the_message_names_only_the_services_of_the_same_namespace() {
+    let site = sharing(site(4, 0), &[("n/a", true, &[1]), ("n/b", true, &[2]), ("m/c", true, &[2])]);
+    let (_, reported) = outcome(&site, 4);
+    assert!(reported.iter().all(|(_, message)| message.contains("pod affinity")));
+    let with_name: BTreeSet<_> =
+        reported.iter().map(|(name, message)| (name.as_str(), message.contains("n/a"))).collect();
+    assert_eq!(with_name, [("b", true), ("c", false)].into());
+}
