@@ -34,9 +34,14 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 /// only one direction loses frames. If all links lose frames, all other nodes have missed one by then.
 const LOSSY: u32 = 8;
 
-/// How long each verdict outlasts the losses. Doubt lasts longer, so that after a fault of the whole LAN no node is good
-/// while another one is still lossy.
+/// A lossy link is reported for this long after the losses, and hands over for the shorter time. So after a fault of the
+/// whole LAN, no node hands over by the time that another one is good again.
 const LOSSY_FOR: Duration = Duration::from_secs(30);
+const HANDS_OVER_FOR: Duration = Duration::from_secs(5);
+
+/// Doubt ends when one host has answered this many probes in a row, which takes 26 to 38 s. Chosen: a LAN that loses 3 %
+/// of its frames practically never passes. If no host is left to probe, doubt ends after the time.
+const CLEARED_BY: u32 = 64;
 const DOUBTFUL_FOR: Duration = Duration::from_mins(2);
 
 /// Losses that begin this soon after the node took the vips of a bad link may come from a flood that follows these vips.
@@ -55,11 +60,13 @@ struct Host {
     probed_at: Duration,
     /// A bit for each of the last probes, the newest lowest. It is set for a probe without an answer.
     missed: u64,
+    answers_in_a_row: u32,
 }
 
 impl Host {
     fn record(&mut self, is_missed: bool) {
         self.missed = (self.missed << 1 | u64::from(is_missed)) & ((1 << WINDOW) - 1);
+        self.answers_in_a_row = if is_missed { 0 } else { self.answers_in_a_row.saturating_add(1) };
     }
 }
 
@@ -78,6 +85,7 @@ pub(crate) struct OwnLink {
     missed_at: Option<Duration>,
 
     lossy_until: Option<Duration>,
+    hands_over_until: Option<Duration>,
     doubtful_until: Option<Duration>,
     inherited_at: Option<Duration>,
     /// True if the present losses began with new vips. The next owner would have them too.
@@ -125,8 +133,9 @@ impl OwnLink {
     pub(crate) fn run(&mut self, members: &Members, gateway: Option<IpAddr>, prober: &mut Prober) -> bool {
         let now = prober.now();
         let before = (self.quality(members), self.is_lossy());
-        self.lossy_until.take_if(|until| *until <= now);
-        self.doubtful_until.take_if(|until| *until <= now);
+        for verdict in [&mut self.lossy_until, &mut self.hands_over_until, &mut self.doubtful_until] {
+            verdict.take_if(|until| *until <= now);
+        }
 
         // A single witness must know whether a loss was its own.
         if gateway.is_some() && members.is_single_witness_in_doubt() {
@@ -160,7 +169,7 @@ impl OwnLink {
         let gateway = gateway.map(|address| (address, self.host(address).mac.unwrap_or(MacAddr::BROADCAST)));
         let targets: Vec<(IpAddr, MacAddr)> = nodes.into_iter().flatten().chain(gateway).collect();
         if nodes.is_some() {
-            self.judge(targets.iter().map(|(address, _)| self.host(*address).missed.count_ones()).collect(), now);
+            self.judge(&targets.iter().map(|(address, _)| self.host(*address)).collect::<Vec<_>>(), now);
         }
 
         self.next_probe_at = now + BETWEEN_PROBES;
@@ -175,13 +184,16 @@ impl OwnLink {
         self.hosts.get(&address).copied().unwrap_or_default()
     }
 
-    /// `missed` has the number of missed probes for each host. One host that answers all of them clears this link.
-    fn judge(&mut self, missed: Vec<u32>, now: Duration) {
-        if missed.iter().filter(|count| **count > 0).count() >= 2 {
+    /// The host with the fewest missed probes decides, because the others may have bad links of their own.
+    fn judge(&mut self, hosts: &[Host], now: Duration) {
+        if hosts.iter().any(|host| host.answers_in_a_row >= CLEARED_BY) {
+            self.doubtful_until = None;
+        }
+        if self.doubtful_until.is_some() || hosts.iter().filter(|host| host.missed != 0).count() >= 2 {
             self.test_until(now + TEST_LASTS);
         }
 
-        let fewest = missed.into_iter().min().unwrap_or_default();
+        let fewest = hosts.iter().map(|host| host.missed.count_ones()).min().unwrap_or_default();
         if fewest > 0 {
             if self.doubtful_until.is_none() {
                 self.may_be_flooded = self.inherited_at.is_some_and(|at| now < at + FLOOD_FOLLOWS_WITHIN);
@@ -190,11 +202,12 @@ impl OwnLink {
         }
         if fewest >= LOSSY {
             self.lossy_until = Some(now + LOSSY_FOR);
+            self.hands_over_until = self.missed_at.map(|at| at + HANDS_OVER_FOR).filter(|until| *until > now);
         }
     }
 
     pub(crate) fn quality(&self, members: &Members) -> LinkQuality {
-        if self.is_lossy() && !self.may_be_flooded && !members.are_most_links_bad() {
+        if self.hands_over_until.is_some() && !self.may_be_flooded && !members.are_most_links_bad() {
             LinkQuality::Lossy
         } else if self.doubtful_until.is_some() {
             LinkQuality::Doubtful

@@ -47,6 +47,13 @@ fn self_blamed(cluster: &Cluster) -> BTreeSet<u32> {
 /// An owner's link loses 30 % or more. Its vips move for good, also if another owner dies next.
 pub(crate) fn lossy_owner(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = with_three_or_more(seed, bug);
+    // A short fault of the whole LAN leaves no lasting doubt about the good links.
+    if seed.is_multiple_of(5) {
+        for (loss, millis) in [(200, 4000), (0, 25_000)] {
+            cluster.all().for_each(|node| cluster.fault(Fault::Loss(node, CLUSTER, loss)));
+            cluster.run(millis);
+        }
+    }
     let (node, before) = (owner(&mut cluster), cluster.owners());
     let (sent, received) = cluster.random.one_of(&[(300, 300), (500, 500), (800, 800), (400, 0), (0, 400)]);
     cluster.network.set_loss(node, sent, received);
