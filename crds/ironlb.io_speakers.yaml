@@ -231,8 +231,8 @@ spec:
                           type: string
                         lastErrorCode:
                           description: |-
-                            The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or
-                            `Other`.
+                            The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `ConnectionClosed`, `Unreachable`, `Timeout`,
+                            `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired` or `Other`.
                           type: string
                         lastErrorTime:
                           description: The time of `lastError`.

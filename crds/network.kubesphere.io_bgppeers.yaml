@@ -25,7 +25,7 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: ready
       type: string
-    - jsonPath: .status.conditions[?(@.type=='Established')].status
+    - jsonPath: .status.established
       name: established
       type: string
     - jsonPath: .metadata.creationTimestamp
@@ -494,6 +494,9 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              established:
+                description: Both numbers, such as `2/3`.
+                type: string
               establishedCount:
                 description: The number of nodes whose session is established.
                 format: int64
@@ -693,7 +696,7 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: ready
       type: string
-    - jsonPath: .status.conditions[?(@.type=='Established')].status
+    - jsonPath: .status.established
       name: established
       type: string
     - jsonPath: .metadata.creationTimestamp
@@ -1162,6 +1165,9 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              established:
+                description: Both numbers, such as `2/3`.
+                type: string
               establishedCount:
                 description: The number of nodes whose session is established.
                 format: int64

@@ -185,8 +185,11 @@ impl<'j> Judgment<'j> {
     }
 
     /// The nodes that pass the most rules. If no node may announce the vip, their reason is the one to correct.
+    ///
+    /// Nodes with an endpoint come first, because the others can only say that they have none.
     pub(crate) fn nodes_passing_most_rules(&self) -> NodeSet {
-        let mut nodes = self.candidates.all.clone();
+        let with_endpoint = self.rules.iter().find(|(rule, nodes)| *rule == Rule::Endpoint && !nodes.is_empty());
+        let mut nodes = with_endpoint.map_or(&self.candidates.all, |(_, nodes)| nodes).clone();
         for (_, passing) in &self.rules {
             let Some(remaining) = nodes.overlap(passing) else { break };
             nodes = remaining;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use ironlb_model::{Interface, InterfaceName, Interfaces, IpFamily};
+use ironlb_model::{Interface, InterfaceName, Interfaces, IpFamily, Prefix, subnets};
 
 use crate::{BgpPlan, LocalView};
 
@@ -97,6 +97,8 @@ impl KernelPaths {
 /// Why clients may get no connection through this node. The first variant is the most certain.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BadReturnPath {
+    /// The interface is in this network, but the route to it uses `other`, which is not. A VPN adds such routes.
+    Diverted { interface: InterfaceName, network: Prefix, other: InterfaceName },
     /// The reverse-path filter drops packets from the network of `client`, or from other networks.
     Filter { interface: InterfaceName, mode: u8, client: Option<IpAddr>, has_address: bool },
     /// No route to the network of `client` uses the interface. `other` is the interface of the route, if there is a
@@ -111,6 +113,7 @@ impl BadReturnPath {
         let mut problems = Vec::new();
         for (name, clients) in arrivals {
             let Some(nic) = interfaces.by_name.get(name).filter(|nic| nic.up) else { continue };
+            problems.extend(clients.iter().filter_map(|client| Self::diverted(nic, *client, interfaces, kernel)));
             problems.extend(clients.iter().filter_map(|client| Self::of(nic, *client, kernel)));
         }
         problems.into_iter().min()
@@ -119,6 +122,16 @@ impl BadReturnPath {
     /// The filter that drops the IPv4 clients behind a router on this interface.
     pub(crate) fn of_far_clients(nic: &Interface, kernel: &KernelPaths) -> Option<Self> {
         Self::of(nic, FAR, kernel)
+    }
+
+    fn diverted(nic: &Interface, client: IpAddr, interfaces: &Interfaces, kernel: &KernelPaths) -> Option<Self> {
+        let network_of = |nic: &Interface| subnets(&nic.prefixes).find(|subnet| subnet.contains(&client));
+        let network = network_of(nic)?;
+        let route = kernel.routes.get(&client)?;
+        // The kernel uses only one of two interfaces in a network.
+        let is_direct = route.iter().any(|name| interfaces.by_name.get(name).and_then(network_of).is_some());
+        let other = route.first().filter(|_| !is_direct)?;
+        Some(Self::Diverted { interface: nic.name.clone(), network, other: other.clone() })
     }
 
     fn of(nic: &Interface, client: IpAddr, kernel: &KernelPaths) -> Option<Self> {
@@ -138,6 +151,15 @@ impl BadReturnPath {
 impl fmt::Display for BadReturnPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Diverted { interface, network, other } => {
+                let ip = if network.addr().is_ipv4() { "ip" } else { "ip -6" };
+                write!(
+                    f,
+                    "{interface} is in {network}, but replies to clients there leave on {other}; if `{ip} rule` shows a \
+                     routing rule that takes them, as with tailscale up --accept-routes, run `{ip} rule add pref 2500 \
+                     to {network} lookup main` on the node, also at each boot; otherwise remove the route on {other}"
+                )
+            }
             Self::Filter { interface, mode, client, has_address } => {
                 let from = client.map_or("other networks".to_owned(), |client| format!("the network of {client}"));
                 // `sysctl` writes the dot in the name of a VLAN as a slash.
@@ -190,6 +212,8 @@ mod tests {
             ("10.7.0.9", true, [1, 1], own, none, None),
             ("10.7.0.9", false, [0, 0], other, other, no_route),
             ("10.7.0.9", false, [1, 1], none, none, no_route),
+            ("10.7.0.9", true, [0, 0], other, other, Some("Diverted")),
+            ("10.7.0.9", true, [1, 1], other, other, Some("Diverted")),
             ("fd00::9", true, [1, 1], own, other, None),
             ("fd00::9", true, [1, 1], other, other, no_route),
         ] {

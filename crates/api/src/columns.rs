@@ -42,7 +42,7 @@ const COLUMNS: &[Column] = &[
     ),
     column("BgpPeer", "as", "string", ".spec['conf','config']['peerAs','dynamicAs']"),
     column("BgpPeer", "ready", "string", READY),
-    column("BgpPeer", "established", "string", ".status.conditions[?(@.type=='Established')].status"),
+    column("BgpPeer", "established", "string", ".status.established"),
     column("BgpPeer", "age", "date", CREATED),
     column("Speaker", "ready", "boolean", ".status.ready"),
     column("Speaker", "vips", "integer", ".status.layer2.ownedCount"),

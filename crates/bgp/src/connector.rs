@@ -2,7 +2,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::time::Duration;
 
-use ironlb_model::Neighbor;
+use ironlb_model::{Neighbor, SessionError};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -32,8 +32,18 @@ pub(crate) enum ConnectError {
 }
 
 impl ConnectError {
-    pub(crate) fn is_refused(&self) -> bool {
-        matches!(self, Self::Connect { error, .. } if error.kind() == ErrorKind::ConnectionRefused)
+    pub(crate) fn kind(&self) -> SessionError {
+        match self {
+            Self::Silent { .. } => SessionError::Timeout,
+            Self::Connect { error, .. } => match error.kind() {
+                ErrorKind::ConnectionRefused => SessionError::ConnectionRefused,
+                ErrorKind::ConnectionReset => SessionError::ConnectionClosed,
+                ErrorKind::NetworkUnreachable | ErrorKind::HostUnreachable => SessionError::Unreachable,
+                ErrorKind::TimedOut => SessionError::Timeout,
+                _ => SessionError::Other,
+            },
+            _ => SessionError::Other,
+        }
     }
 
     pub(crate) fn is_unreachable(&self) -> bool {

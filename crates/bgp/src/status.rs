@@ -3,7 +3,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ironlb_bgp_proto::{Counters, Down, Negotiated, OwnAddresses, State, Withheld};
-use ironlb_model::{IpFamily, Timestamp};
+use ironlb_model::{IpFamily, SessionError, Timestamp};
 use tokio::sync::watch;
 
 use crate::bfd;
@@ -35,7 +35,7 @@ pub struct SessionStatus {
     pub state: State,
     pub since: Timestamp,
     pub established_at: Option<Timestamp>,
-    /// Number of times that the session went down after it was up.
+    /// Number of times that the session went down after it was up, except because of its settings.
     pub flaps: u64,
     pub negotiated: Option<Arc<Negotiated>>,
     pub local: Option<SocketAddr>,
@@ -51,8 +51,7 @@ pub struct SessionStatus {
     pub last_end_at: Option<Timestamp>,
     /// Why the session has no connection.
     pub trouble: Option<String>,
-    /// True if `trouble` is a TCP connection that the peer has refused.
-    pub is_refused: bool,
+    pub trouble_kind: SessionError,
     /// Messages of all sessions with this peer since the start.
     pub counters: Counters,
     /// Number of advertised prefixes. This value and the next two are at most a second old.
@@ -84,7 +83,7 @@ impl SessionStatus {
             last_end: None,
             last_end_at: None,
             trouble: None,
-            is_refused: false,
+            trouble_kind: SessionError::Other,
             counters: Counters::default(),
             advertised: BTreeMap::new(),
             pending: 0,

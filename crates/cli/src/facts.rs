@@ -22,22 +22,13 @@ pub(crate) struct ClusterFacts {
 }
 
 impl ClusterFacts {
-    /// Reads what `status` shows. The details and the BGP objects stay empty, because they need more permissions.
-    pub(crate) async fn read_overview(connection: &Connection, clients: &Clients) -> Self {
-        Self::read(connection, clients, false).await
-    }
-
     pub(crate) async fn read_all(connection: &Connection, clients: &Clients) -> Self {
-        Self::read(connection, clients, true).await
-    }
-
-    async fn read(connection: &Connection, clients: &Clients, has_details: bool) -> Self {
         let client = &clients.ordinary;
         let running = connection.settings(client).await;
         let trusted = running.trusted();
         let leader = if running.controller.is_some() { leader(client, &trusted.own).await } else { Ok(None) };
         let mut view = read_cluster(client, &running.settings, &trusted, EndpointsOf::None).await;
-        let details = if has_details { read_details(client, &trusted, &mut view).await } else { Details::default() };
+        let details = read_details(client, &trusted, &mut view).await;
 
         let missing = view.missing.into_iter().chain(running.missing.clone()).chain(leader.clone().err()).collect();
         let mut facts = Self::new(running, view.snapshot, details, missing, Timestamp::now());

@@ -72,12 +72,11 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
     let clients = args.connection.connect().await?;
     let client = clients.ordinary.clone();
     let speakers = input::speakers(&client).await?;
+    let facts = ClusterFacts::read_all(&args.connection, &clients).await;
     if args.check {
-        // The overview has no BgpPeers.
-        return check(&args, &client, &speakers, ClusterFacts::read_all(&args.connection, &clients).await).await;
+        return check(&args, &client, &speakers, facts).await;
     }
 
-    let facts = ClusterFacts::read_overview(&args.connection, &clients).await;
     let converted = convert_cluster(&args, &client, &speakers, &facts).await?;
     // After the migration, the addresses are not those from before it.
     let is_recorded = facts.has(&[Part::Services]) && is_before_migration(&speakers, &facts);

@@ -35,8 +35,8 @@ const OTHER_PROGRAMS: [&str; 17] = [
     "skopeo",
 ];
 /// Flags of other programs that pages name without the program.
-const FLAGS_OF_OTHERS: [&str; 8] =
-    ["cascade", "disable", "lb-class", "no-deploy", "node-ip", "preserve-env", "set", "sync-policy"];
+const FLAGS_OF_OTHERS: [&str; 9] =
+    ["accept-routes", "cascade", "disable", "lb-class", "no-deploy", "node-ip", "preserve-env", "set", "sync-policy"];
 
 /// Fields of Kubernetes' own objects that pages name.
 const KUBERNETES_FIELDS: [&str; 20] = [

@@ -1,7 +1,7 @@
 //! `ironlb status`: whether ironlb works in this cluster, and which Services have no address or no announcement.
 //!
-//! The states of the Services come from crate `diagnose`, as in `doctor`. With `--wait`, all checks of `doctor` run,
-//! except the connection test.
+//! The states of the Services come from crate `diagnose`, as in `doctor`. The last line has the result of all
+//! checks of `doctor`, except the connection test.
 
 pub(crate) mod json;
 
@@ -9,11 +9,13 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ironlb_diagnose::{ServiceState, named, service_states};
-use ironlb_model::well_known::condition::{ACCEPTED, READY};
+use ironlb_diagnose::{
+    Installation, ServiceState, conf_conditions, named, peer_conditions, peer_nodes, service_states,
+};
+use ironlb_model::well_known::condition::{ACCEPTED, ESTABLISHED, READY};
 use ironlb_model::{
-    Condition, ConditionStatus, Controller, Eip, InterfaceName, LanReport, Leader, Missing, NodeName, Part, Reason,
-    ServiceId, Severity, Snapshot, SpeakerReport,
+    BgpConf, BgpPeer, Condition, ConditionStatus, Controller, Eip, InterfaceName, LanReport, Leader, Missing, NodeName,
+    Part, PeerNodes, Reason, ServiceId, Severity, Snapshot, SpeakerReport,
 };
 use serde_json::Value;
 use tokio::time::Instant;
@@ -55,8 +57,14 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
     if !args.wait {
-        let facts = ClusterFacts::read_overview(&args.connection, &clients).await;
-        args.output.print(|| screen(&facts), || json_page(&facts))?;
+        let facts = ClusterFacts::read_all(&args.connection, &clients).await;
+        let findings = examine(&facts);
+        let text = || {
+            let mut screen = screen(&facts);
+            findings.show_summary(&mut screen);
+            screen
+        };
+        args.output.print(text, || json_page(&facts, &findings))?;
         return Ok(ExitCode::SUCCESS);
     }
 
@@ -66,12 +74,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         findings.show(&mut screen, Severity::Unknown);
         screen
     };
-    let json = || {
-        let mut page = json_page(&facts);
-        page["doctor"] = findings.json();
-        page
-    };
-    args.output.print(text, json)?;
+    args.output.print(text, || json_page(&facts, &findings))?;
     Ok(findings.exit_code().into())
 }
 
@@ -105,8 +108,11 @@ pub(crate) fn screen(facts: &ClusterFacts) -> Screen {
     render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing)
 }
 
-fn json_page(facts: &ClusterFacts) -> Value {
-    json::render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing)
+fn json_page(facts: &ClusterFacts, findings: &Findings) -> Value {
+    let Installation { leader, missing, .. } = &facts.installation;
+    let mut page = json::render(&facts.snapshot, &facts.running, leader.as_ref(), missing);
+    page["doctor"] = findings.json();
+    page
 }
 
 fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Screen {
@@ -116,6 +122,9 @@ fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missi
     screen.section("Other load balancers", other_load_balancers(snapshot));
     if !lacks(Part::Speakers) {
         screen.section("Speakers", describe_speakers(snapshot, !lacks(Part::Nodes)));
+    }
+    if !lacks(Part::Speakers) && !lacks(Part::Nodes) {
+        screen.section("BGP", describe_bgp(snapshot));
     }
     if !lacks(Part::Eips) {
         screen.section("Eips", describe_eips(snapshot));
@@ -139,7 +148,7 @@ fn describe_controller(snapshot: &Snapshot, running: &Running, leader: Option<&L
 
     let (tone, leads) = match leader {
         Some(leader) => {
-            (Tone::good_if(!leader.is_late() && controller.ready >= controller.wanted), describe_leader(leader))
+            (Tone::good_if(!leader.is_expired() && controller.ready >= controller.wanted), describe_leader(leader))
         }
         None if missing.iter().any(|missing| missing.part == Part::Leader) => {
             (Tone::Warning, "the leader is unknown".to_owned())
@@ -189,11 +198,6 @@ fn describe_leader(leader: &Leader) -> String {
         format!(
             "there is no leader, so no addresses are allocated: {holder} last renewed its Lease {ago} s ago \
              (lease duration: {lasts} s)"
-        )
-    } else if leader.is_late() {
-        format!(
-            "{holder} holds the Lease, but last renewed it {ago} s ago (lease duration: {lasts} s); \
-             it may have stopped, or the clocks are skewed"
         )
     } else {
         format!("{holder} is the leader, and renewed its Lease {ago} s ago")
@@ -330,6 +334,48 @@ fn lan_members((interface, lan): (&InterfaceName, &LanReport)) -> String {
     if lan.missing.is_empty() { heard } else { format!("{heard} (not {})", named(lan.missing.iter())) }
 }
 
+/// The first of these conditions that is not true.
+fn first_unmet(conditions: Vec<Condition>, kinds: &[&str]) -> Option<Condition> {
+    conditions.into_iter().find(|one| kinds.contains(&one.kind.as_str()) && one.status != ConditionStatus::True)
+}
+
+fn peer_problem(snapshot: &Snapshot, peer: &BgpPeer) -> Option<Condition> {
+    first_unmet(peer_conditions(snapshot, peer), &[READY, ESTABLISHED])
+}
+
+fn conf_problem(snapshot: &Snapshot, conf: &BgpConf) -> Option<Condition> {
+    first_unmet(conf_conditions(snapshot, conf), &[READY])
+}
+
+/// Each BgpConf that is not ready, and a row for each BgpPeer. Empty without BGP.
+fn describe_bgp(snapshot: &Snapshot) -> Lines {
+    let mut lines = Lines::new();
+    for conf in snapshot.bgp_confs.values() {
+        if let Some(Condition { reason, message, .. }) = conf_problem(snapshot, conf) {
+            lines.push((Tone::Bad, format!("BgpConf {} is not ready ({reason}): {message}", conf.name)));
+        }
+    }
+    if snapshot.bgp_peers.is_empty() {
+        return lines;
+    }
+
+    let mut table = Table::new(&["BGPPEER", "NEIGHBOR", "ESTABLISHED", "PROBLEM"]);
+    for peer in snapshot.bgp_peers.values() {
+        let PeerNodes { count, established, .. } = peer_nodes(snapshot, peer);
+        let (tone, problem) = match peer_problem(snapshot, peer) {
+            _ if peer.peering.as_ref().is_some_and(|one| one.admin_down) => {
+                (Tone::Warning, Reason::BgpPeerDisabled.to_string())
+            }
+            Some(problem) => (Tone::Bad, problem.reason.to_string()),
+            None => (Tone::Plain, String::new()),
+        };
+        let neighbor = peer.peering.as_ref().map(|peering| peering.neighbor.to_string()).unwrap_or_default();
+        table.row(tone, [peer.name.clone(), neighbor, format!("{established}/{count}"), problem]);
+    }
+    lines.extend(table.lines());
+    lines
+}
+
 fn describe_eips(snapshot: &Snapshot) -> Lines {
     if snapshot.eips.is_empty() {
         return vec![(Tone::Warning, "none".to_owned())];
@@ -379,7 +425,7 @@ struct Served {
 impl Served {
     fn of(snapshot: &Snapshot, missing: &[Missing]) -> Self {
         let mut served = Self::default();
-        for ServiceState { service, assigned, announced } in service_states(snapshot, missing) {
+        for ServiceState { service, assigned, announced, .. } in service_states(snapshot, missing) {
             served.all += 1;
             if assigned.status != ConditionStatus::True {
                 served.without_address.push((service.id.clone(), assigned));

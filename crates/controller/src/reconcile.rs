@@ -405,7 +405,10 @@ impl Leader {
         if !matches!(outcome, WriteOutcome::Unreachable { .. } | WriteOutcome::Unknown { .. }) {
             self.answered_at = Some(now);
         }
-        self.memory.on_written(id, outcome, now);
+        let must_report = self.memory.on_written(id, outcome.clone(), now);
+        if must_report && let WriteOutcome::Unknown { message } = outcome {
+            warn!({ fields::OBJECT } = object, action, message, "a write keeps failing; trying again later");
+        }
     }
 
     fn on_unknown_outcome(&mut self, was_sent: bool, now: Timestamp) {

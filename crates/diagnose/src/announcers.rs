@@ -359,11 +359,12 @@ impl<'a> Announcers<'a> {
         self.is_advertised(vip).then(|| found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned()))
     }
 
-    /// The reason for the condition. If a working node is on the subnet of a vip, a `Local` Service only lacks an
+    /// The reason for the condition. If other nodes could announce a vip, a `Local` Service only lacks an
     /// endpoint there. The reason of the nodes would fire a critical alert, although a tenant chooses where its pods
     /// run.
     fn reason_for_tenant(&self, vip: &Vip, reason: Reason) -> Reason {
-        if reason == Reason::NodeNotOnSubnet && self.causes.is_local(vip) { Reason::NoLocalEndpoint } else { reason }
+        let is_misplaced = matches!(reason, Reason::NodeNotOnSubnet | Reason::NodeNotSelected);
+        if is_misplaced && self.causes.is_local(vip) { Reason::NoLocalEndpoint } else { reason }
     }
 
     /// Why no node announces the vip in this protocol.

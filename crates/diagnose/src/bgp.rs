@@ -1,5 +1,6 @@
 //! What a BgpConf and a BgpPeer show.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
@@ -12,7 +13,7 @@ use ironlb_model::{
 use crate::announcers::is_condition_reason;
 use crate::causes::Found;
 use crate::condition::{check_fields, condition, issue_conditions, ready};
-use crate::text::{MAX_NAMED, counted};
+use crate::text::{MAX_NAMED, counted, named};
 
 /// The error of each session in an expired report.
 const EXPIRED: &str =
@@ -173,9 +174,17 @@ fn established_condition(snapshot: &Snapshot, peer: &str) -> Condition {
         return condition(ESTABLISHED, ConditionStatus::True, Reason::Established.name(), summary);
     }
 
-    let mut errors: Vec<String> = down.iter().take(MAX_NAMED).map(|(node, why)| format!("{node}: {why}")).collect();
-    if down.len() > MAX_NAMED {
-        errors.push(format!("and {}", counted(down.len() - MAX_NAMED, "more node")));
+    let mut by_error: BTreeMap<&str, Vec<&NodeName>> = BTreeMap::new();
+    for (node, why) in down {
+        by_error.entry(why).or_default().push(node);
+    }
+    let mut groups = Vec::from_iter(by_error);
+    groups.sort_by_key(|(_, nodes)| (Reverse(nodes.len()), nodes.first().copied()));
+    let mut errors: Vec<String> =
+        groups.iter().take(MAX_NAMED).map(|(why, nodes)| format!("{}: {why}", named(nodes.iter()))).collect();
+    let unnamed: usize = groups.iter().skip(MAX_NAMED).map(|(_, nodes)| nodes.len()).sum();
+    if unnamed > 0 {
+        errors.push(format!("and {}", counted(unnamed, "more node")));
     }
     let reason = match common_refusal(snapshot, peer, &sessions) {
         // If no node can have a session, the speakers' reason says more.

@@ -5,7 +5,7 @@
 
 mod failure;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
@@ -19,6 +19,7 @@ use self::failure::Failure;
 use crate::announcers::Announcers;
 use crate::finding::{Findings, Installation, ObjectFinding};
 use crate::service::visible_overlay;
+use crate::text::named;
 
 /// The test tries this many other nodes. Chosen: a second broken node must not hide that the others work.
 const OTHER_NODES: usize = 3;
@@ -33,6 +34,15 @@ pub struct Target {
     pub node_port: Option<SocketAddr>,
     /// The same node port on a few other nodes.
     pub other_node_ports: Vec<SocketAddr>,
+}
+
+/// What is no [`Target`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Untested {
+    /// The number of TCP ports on addresses that are known to fail.
+    pub unannounced: usize,
+    /// The number of announced addresses without a TCP port.
+    pub without_tcp: usize,
 }
 
 /// The result for one [`Target`].
@@ -75,29 +85,32 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// One target for each TCP port of each announced address, and the number of announced addresses without a TCP port.
+/// One target for each TCP port of each announced address.
 ///
 /// The first targets cover all Eips, and then all addresses. So a Service with many ports cannot use up the limit of
 /// the test.
 #[must_use]
-pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Target>, usize) {
+pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Target>, Untested) {
     let announcers = Announcers::new(snapshot);
     let mut by_address: BTreeMap<IpAddr, Vec<Target>> = BTreeMap::new();
+    let mut unannounced = 0;
     for entry in plan(snapshot, &visible_overlay(snapshot)).services {
+        let details = ironlb.services.get(&entry.service.id);
         for vip in &entry.verdict.vips {
             if !should_answer(vip, &entry.service.id, &announcers) {
+                unannounced += details.map_or(0, |details| details.tcp_ports.len());
                 continue;
             }
 
             // An address without a TCP port keeps its empty list, and is counted below.
             let targets = by_address.entry(vip.address).or_default();
-            let Some(details) = ironlb.services.get(&entry.service.id) else { continue };
+            let Some(details) = details else { continue };
             targets.extend(targets_of_vip(snapshot, vip, &entry.service.id, details, &announcers));
         }
     }
 
     let without_tcp = by_address.values().filter(|targets| targets.is_empty()).count();
-    (interleave_targets(by_address), without_tcp)
+    (interleave_targets(by_address), Untested { unannounced, without_tcp })
 }
 
 /// One target for each TCP port of the Service.
@@ -182,8 +195,14 @@ fn interleave_targets(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> 
 #[must_use]
 pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Prefix]) -> Vec<ObjectFinding> {
     let mut found = Findings::default();
+    let mut idle_ports: BTreeMap<&ServiceId, BTreeSet<u16>> = BTreeMap::new();
     for attempt in attempts.iter().filter(|attempt| attempt.outcome != Outcome::Works) {
         let Attempt { target, outcome, node_port, .. } = attempt;
+        if is_idle_port(attempt, attempts) {
+            idle_ports.entry(&target.service).or_default().insert(target.address.port());
+            continue;
+        }
+
         let (reason, cause) = Failure { snapshot, attempt, attempts, own }.diagnose();
         let comparison = match (target.node_port, node_port) {
             (Some(address), Some(outcome)) => format!(" (node port {address}: {outcome})"),
@@ -193,8 +212,28 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
         found.add(reason, ObjectRef::Service(target.service.clone()), message);
     }
 
+    for (service, ports) in idle_ports {
+        let message = format!(
+            "connections to port {} are refused, and another port works; that is normal if nothing needs to listen there",
+            named(ports.iter())
+        );
+        found.add_warning(Reason::ServiceUnreachable, ObjectRef::Service(service.clone()), message);
+    }
     check_shared_subnet(snapshot, own, &mut found);
     found.0
+}
+
+/// True if the pods refuse this port, and serve another one of the same Service and address. Charts list optional ports,
+/// and FTP opens its data ports on demand.
+fn is_idle_port(attempt: &Attempt, attempts: &[Attempt]) -> bool {
+    let is_working_sibling = |other: &Attempt| {
+        other.outcome == Outcome::Works
+            && other.target.service == attempt.target.service
+            && other.target.address.ip() == attempt.target.address.ip()
+    };
+    attempt.outcome == Outcome::Refused
+        && attempt.node_port != Some(Outcome::Works)
+        && attempts.iter().any(is_working_sibling)
 }
 
 /// Warns a BGP client in the subnet of the nodes. No connection shows this risk, because a redirect does harm only when

@@ -5,8 +5,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Condition, Controller, Leader, Missing, NodeName, Part, PodState, Reason, ServiceDetails, ServiceId, SessionError,
-    Severity, SpeakerSet,
+    Condition, Controller, Leader, Missing, NodeName, ObjectRef, Part, PodState, Reason, ServiceDetails, ServiceId,
+    SessionError, Severity, SpeakerSet,
 };
 
 /// A problem of one object.
@@ -19,6 +19,26 @@ pub struct ObjectFinding {
     pub object: String,
     /// The details of this case. Empty if the summary of the reason says all.
     pub message: String,
+    /// That of the reason, unless the evidence shows that clients are served.
+    pub severity: Severity,
+    /// That of the reason, unless the evidence shows a better one.
+    pub fix: &'static str,
+}
+
+impl ObjectFinding {
+    /// A finding with the severity and the fix of the reason that has this name.
+    #[must_use]
+    pub fn new(name: &str, object: impl Display, message: impl Display) -> Self {
+        let reason = Reason::named(name);
+        Self {
+            reason,
+            name: name.to_owned(),
+            object: object.to_string(),
+            message: message.to_string(),
+            severity: reason.severity(),
+            fix: reason.fix(),
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -31,15 +51,24 @@ impl Findings {
 
     /// Adds nothing if the reason is no problem.
     pub(crate) fn add_named(&mut self, name: &str, object: impl Display, message: impl Display) {
-        let reason = Reason::named(name);
-        if reason.severity() != Severity::Info {
-            self.0.push(ObjectFinding {
-                reason,
-                name: name.to_owned(),
-                object: object.to_string(),
-                message: message.to_string(),
-            });
+        if Reason::named(name).severity() != Severity::Info {
+            self.0.push(ObjectFinding::new(name, object, message));
         }
+    }
+
+    pub(crate) fn add_warning(&mut self, reason: Reason, object: impl Display, message: impl Display) {
+        self.0
+            .push(ObjectFinding { severity: Severity::Warning, ..ObjectFinding::new(reason.name(), object, message) });
+    }
+
+    pub(crate) fn add_with_fix(
+        &mut self,
+        reason: Reason,
+        object: impl Display,
+        message: impl Display,
+        fix: &'static str,
+    ) {
+        self.0.push(ObjectFinding { fix, ..ObjectFinding::new(reason.name(), object, message) });
     }
 
     pub(crate) fn add_condition(&mut self, object: impl Display, condition: &Condition) {
@@ -62,8 +91,8 @@ pub struct Installation {
     pub speakers: BTreeMap<NodeName, SpeakerDetails>,
     /// The Services of type `LoadBalancer`.
     pub services: BTreeMap<ServiceId, Arc<ServiceDetails>>,
-    /// The last Event about a refused write, by Service.
-    pub refusals: BTreeMap<ServiceId, String>,
+    /// The last Event about a failed write, by Service or Eip.
+    pub refusals: BTreeMap<ObjectRef, String>,
     pub missing: Vec<Missing>,
 }
 

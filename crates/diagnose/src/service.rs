@@ -47,6 +47,8 @@ pub struct ServiceState {
     pub service: Arc<Service>,
     pub assigned: Condition,
     pub announced: Option<Condition>,
+    /// The addresses that the Service gets, and that its status does not show yet.
+    pub unwritten: Vec<IpAddr>,
 }
 
 /// The state of each Service that ironlb serves. If objects are `missing` that decide it, the conditions on the
@@ -69,7 +71,8 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
         } else {
             (shown(ADDRESS_ASSIGNED).unwrap_or_else(not_written), shown(ANNOUNCED))
         };
-        states.push(ServiceState { service, assigned, announced });
+        let unwritten = verdict.vips.iter().filter(|vip| vip.is_new).map(|vip| vip.address).collect();
+        states.push(ServiceState { service, assigned, announced, unwritten });
     }
     states
 }

@@ -127,7 +127,7 @@ pub async fn read_endpoints(client: &Client) -> Option<BTreeMap<ServiceId, Arc<E
 
 /// True if the Lease is missing, free, or not renewed in time. False if it cannot be read.
 async fn is_lease_expired(client: &Client, namespace: &str, name: &str) -> bool {
-    read_lease_holder(client, namespace, name).await.is_ok_and(|holder| holder.is_none_or(|holder| holder.is_late()))
+    read_lease_holder(client, namespace, name).await.is_ok_and(|holder| holder.is_none_or(|holder| holder.is_expired()))
 }
 
 /// Treats the reports of silent speakers as expired, unless a controller leads and marks them itself.
@@ -241,17 +241,26 @@ async fn controller_namespace(client: &Client) -> Result<String, WatchError> {
 
 /// Reads a Lease. `date` is the date header of the answer.
 fn read_leader(lease: Lease, date: Option<&str>) -> Option<Leader> {
+    let written = time_of_renewal(&lease);
     let spec = lease.spec?;
     let holder = spec.holder_identity.filter(|holder| !holder.is_empty())?;
     let lasts = spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok()).unwrap_or_default();
 
     let now = date.and_then(|date| rfc2822::DateTimeParser::new().parse_timestamp(date).ok());
-    let renewed_ago = now.zip(spec.renew_time).map(|(now, renewed)| {
-        // The date has whole seconds, and the clock of the holder may be ahead.
-        let ago = now.as_second().saturating_sub(renewed.0.as_second());
-        Duration::from_secs(u64::try_from(ago).unwrap_or_default())
+    let claimed = spec.renew_time.map(|time| time.0.as_second());
+    let renewed_ago = now.zip(written.or(claimed)).map(|(now, renewed)| {
+        Duration::from_secs(u64::try_from(now.as_second().saturating_sub(renewed)).unwrap_or_default())
     });
-    Some(Leader { holder, lasts: Duration::from_secs(lasts), renewed_ago })
+    let clock_offset = claimed.zip(written).map_or(0, |(claimed, written)| claimed.saturating_sub(written));
+    Some(Leader { holder, lasts: Duration::from_secs(lasts), renewed_ago, clock_offset })
+}
+
+/// When the API server stored the last renewal, in seconds since 1970. `spec.renewTime` is by the clock of the holder.
+fn time_of_renewal(lease: &Lease) -> Option<i64> {
+    let entries = lease.metadata.managed_fields.iter().flatten();
+    let renewals =
+        entries.filter(|one| one.fields_v1.as_ref().is_some_and(|set| set.0.pointer("/f:spec/f:renewTime").is_some()));
+    renewals.filter_map(|entry| Some(entry.time.as_ref()?.0.as_second())).max()
 }
 
 /// The holder of the Lease of the controllers. `None` if the Lease is free.
@@ -341,26 +350,28 @@ mod tests {
     fn age_of_the_lease_is_measured_by_the_clock_of_the_api_server() {
         let lease = |holder: &str, renewed: &str| -> Lease {
             let spec = serde_json::json!({"holderIdentity": holder, "leaseDurationSeconds": 15, "renewTime": renewed});
-            serde_json::from_value(serde_json::json!({"metadata": {}, "spec": spec})).unwrap()
+            let managed = serde_json::json!([
+                {"manager": "ironlb", "time": "2026-01-02T03:04:05Z", "fieldsV1": {"f:spec": {"f:renewTime": {}}}},
+                {"manager": "kubectl", "time": "2026-01-02T03:05:19Z", "fieldsV1": {"f:metadata": {}}},
+            ]);
+            serde_json::from_value(serde_json::json!({"metadata": {"managedFields": managed}, "spec": spec})).unwrap()
         };
-        let renewed = "2026-01-02T03:04:05.600000Z";
-        for (date, ago, is_expired) in [
-            (Some("Fri, 02 Jan 2026 03:04:09 GMT"), Some(4), false),
-            (Some("Fri, 02 Jan 2026 03:05:20 GMT"), Some(75), false),
-            (Some("Fri, 02 Jan 2026 03:05:21 GMT"), Some(76), true),
-            (Some("Fri, 02 Jan 2026 02:00:00 GMT"), Some(0), false),
-            (Some("yesterday"), None, false),
-            (None, None, false),
+        let [soon, late] = ["Fri, 02 Jan 2026 03:04:09 GMT", "Fri, 02 Jan 2026 03:05:20 GMT"].map(Some);
+        for (date, renewed, ago, clock_offset) in [
+            (soon, "03:04:05", Some(4), 0),
+            (soon, "03:02:05", Some(4), -120),
+            (late, "04:04:05", Some(75), 3600),
+            (Some("yesterday"), "03:04:05", None, 0),
+            (None, "03:04:05", None, 0),
         ] {
-            let found = read_leader(lease("a-pod_1", renewed), date).unwrap();
-            let want = Leader {
-                holder: "a-pod_1".to_owned(),
-                lasts: Duration::from_secs(15),
-                renewed_ago: ago.map(Duration::from_secs),
-            };
-            assert_eq!((&found, found.is_expired()), (&want, is_expired), "{date:?}");
+            let found = read_leader(lease("a-pod_1", &format!("2026-01-02T{renewed}.600000Z")), date).unwrap();
+            assert_eq!(
+                (found.renewed_ago, found.clock_offset),
+                (ago.map(Duration::from_secs), clock_offset),
+                "{date:?}"
+            );
         }
-        assert_eq!(read_leader(lease("", renewed), None), None);
+        assert_eq!(read_leader(lease("", "2026-01-02T03:04:05.600000Z"), None), None);
         assert_eq!(read_leader(Lease::default(), None), None);
     }
 }

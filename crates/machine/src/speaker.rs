@@ -381,7 +381,8 @@ impl Speaker {
         let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
         if !runs_bgp {
             // This may be the last report, and the facts show the end of the sessions only later.
-            report.shared.bgp.established.clear();
+            let bgp = &mut report.shared.bgp;
+            (bgp.established, bgp.advertised, bgp.advertised_count) = Default::default();
         }
 
         let decision = Decision {

@@ -123,8 +123,18 @@ pub enum SessionError {
     SpeakerExited,
     /// The router refuses the TCP connection.
     ConnectionRefused,
-    /// One side expects another AS number.
+    /// The router accepts the TCP connection and closes it.
+    ConnectionClosed,
+    /// The node has no route to the router, or gets no ARP or NDP reply.
+    Unreachable,
+    /// The router does not answer the SYN.
+    Timeout,
+    /// The router has another AS number than the BgpPeer says.
     BadPeerAs,
+    /// The router expects another AS number from the node.
+    BadLocalAs,
+    /// BFD has ended the session.
+    BfdDown,
     /// One side refuses the router ID of the other.
     BadRouterId,
     /// One side got no message for the hold time.
@@ -141,7 +151,12 @@ impl SessionError {
         match self {
             Self::SpeakerExited => "SpeakerExited",
             Self::ConnectionRefused => "ConnectionRefused",
+            Self::ConnectionClosed => "ConnectionClosed",
+            Self::Unreachable => "Unreachable",
+            Self::Timeout => "Timeout",
             Self::BadPeerAs => "BadPeerAs",
+            Self::BadLocalAs => "BadLocalAs",
+            Self::BfdDown => "BfdDown",
             Self::BadRouterId => "BadRouterId",
             Self::HoldTimerExpired => "HoldTimerExpired",
             Self::Other => "Other",
@@ -151,8 +166,18 @@ impl SessionError {
     /// Reads a code. One of a later version becomes [`SessionError::Other`].
     #[must_use]
     pub fn from_code(code: &str) -> Self {
-        let known =
-            [Self::SpeakerExited, Self::ConnectionRefused, Self::BadPeerAs, Self::BadRouterId, Self::HoldTimerExpired];
+        let known = [
+            Self::SpeakerExited,
+            Self::ConnectionRefused,
+            Self::ConnectionClosed,
+            Self::Unreachable,
+            Self::Timeout,
+            Self::BadPeerAs,
+            Self::BadLocalAs,
+            Self::BfdDown,
+            Self::BadRouterId,
+            Self::HoldTimerExpired,
+        ];
         known.into_iter().find(|error| error.code() == code).unwrap_or_default()
     }
 }

@@ -5,10 +5,6 @@ use std::time::Duration;
 
 use crate::NodeName;
 
-/// The largest expected clock skew between the leader and the API server. Chosen: a larger skew causes other errors
-/// first.
-const MAX_CLOCK_SKEW: Duration = Duration::from_mins(1);
-
 /// The Deployment of the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Controller {
@@ -32,19 +28,15 @@ pub struct Leader {
     /// The time since the last renewal, by the clock of the API server. `None` if the response or the Lease has no
     /// time.
     pub renewed_ago: Option<Duration>,
+    /// The seconds by which the clock of the holder is ahead of the API server's. Negative if it is behind.
+    pub clock_offset: i64,
 }
 
 impl Leader {
-    /// True if the Lease has expired, unless the clocks are skewed.
-    #[must_use]
-    pub fn is_late(&self) -> bool {
-        self.renewed_ago.is_some_and(|ago| ago > self.lasts)
-    }
-
-    /// True if the Lease has expired, even if the clocks are skewed by 1 min.
+    /// True if the Lease has expired.
     #[must_use]
     pub fn is_expired(&self) -> bool {
-        self.renewed_ago.is_some_and(|ago| ago > self.lasts + MAX_CLOCK_SKEW)
+        self.renewed_ago.is_some_and(|ago| ago > self.lasts)
     }
 }
 

@@ -26,6 +26,14 @@ use crate::eip;
 use crate::in_flight::{InFlight, Write, WriteState};
 use crate::sessions::KnownSessions;
 
+/// A write without a clear outcome is reported at this attempt. Chosen: a restart of the API server fails fewer, and a
+/// webhook that is down fails all.
+const KEEPS_FAILING: u32 = 3;
+
+/// The same failure is reported again after this many attempts. Chosen: they take under an hour, after which the API
+/// server deletes an Event.
+const REPORTED_EVERY: u32 = 50;
+
 /// Time limits that the controller uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -94,8 +102,11 @@ impl Memory {
 
     /// Takes the outcome of an action. Each action except [`Emit`](crate::Action::Emit) has one outcome; later ones are
     /// ignored.
-    pub fn on_written(&mut self, id: ActionId, outcome: WriteOutcome, now: Timestamp) {
-        let Some((object, write)) = self.in_flight.end(id) else { return };
+    ///
+    /// Returns true if the writes of the object keep failing, and this failure must be reported.
+    pub fn on_written(&mut self, id: ActionId, outcome: WriteOutcome, now: Timestamp) -> bool {
+        let Some((object, write)) = self.in_flight.end(id) else { return false };
+        let is_reported = self.report_failure(&object, &write, &outcome);
         match outcome {
             WriteOutcome::Written { version } => self.on_success(object, write, version, now),
             // The next round would find the same write due, so it has to wait.
@@ -107,15 +118,13 @@ impl Memory {
             }
             // The write was not carried out, and the object is not the reason.
             WriteOutcome::Refused { code: WriteOutcome::TOO_MANY_REQUESTS, .. } | WriteOutcome::Unreachable { .. } => {}
-            WriteOutcome::Refused { message, .. } => {
-                self.report_refusal(&object, &write, &message);
-                self.schedule_retry(&object, &write, message, None, now);
-            }
-            WriteOutcome::Unknown { .. } => self.on_no_response(object, write, now),
+            WriteOutcome::Refused { message, .. } => self.schedule_retry(&object, &write, message, None, now),
+            WriteOutcome::Unknown { message } => self.on_no_response(object, write, message, now),
             WriteOutcome::Gone => {
                 self.retries.remove(&object);
             }
         }
+        is_reported
     }
 
     fn on_success(&mut self, object: ObjectRef, mut write: Write, version: ResourceVersion, now: Timestamp) {
@@ -124,7 +133,7 @@ impl Memory {
         self.events.append(&mut write.events);
 
         let is_first_delayed = self.rewrites.on_written(&object, &write, now);
-        if is_first_delayed {
+        if is_first_delayed && matches!(object, ObjectRef::Service(_)) {
             self.report_rewrites(&object, &write);
         }
 
@@ -132,8 +141,8 @@ impl Memory {
         self.in_flight.keep(object, write);
     }
 
-    fn on_no_response(&mut self, object: ObjectRef, mut write: Write, now: Timestamp) {
-        self.schedule_retry(&object, &write, "no response from the API server".to_owned(), None, now);
+    fn on_no_response(&mut self, object: ObjectRef, mut write: Write, message: String, now: Timestamp) {
+        self.schedule_retry(&object, &write, message, None, now);
         self.in_flight.unanswered.insert(object.clone(), write.clone());
 
         // No other Service may get the addresses meanwhile. Other writes are repeated if they are still due.
@@ -320,17 +329,28 @@ impl Memory {
         self.warn_owner(object, write, Reason::WritesReverted, message.to_owned());
     }
 
-    /// Sends an Event for the first refusal with this message. A condition cannot report it, because the API server
-    /// would refuse that write too.
-    fn report_refusal(&mut self, object: &ObjectRef, write: &Write, message: &str) {
-        let is_known = self.retries.get(object).is_some_and(|retry| retry.message == message);
-        if !is_known {
+    /// Sends an Event for a new refusal, or for a write that keeps failing. Returns true if one is due. A condition
+    /// cannot report it, because that write would fail too.
+    fn report_failure(&mut self, object: &ObjectRef, write: &Write, outcome: &WriteOutcome) -> bool {
+        let (message, first_reported) = match outcome {
+            WriteOutcome::Refused { code, message } if *code != WriteOutcome::TOO_MANY_REQUESTS => (message, 1),
+            WriteOutcome::Unknown { message } => (message, KEEPS_FAILING),
+            _ => return false,
+        };
+        let earlier = self.retries.get(object);
+        let attempt = earlier.map_or(0, |retry| retry.attempts).saturating_add(1);
+        let Some(since_first) = attempt.checked_sub(first_reported) else { return false };
+
+        let is_due =
+            since_first.is_multiple_of(REPORTED_EVERY) || earlier.is_none_or(|retry| retry.message != *message);
+        if is_due {
             let message = format!("failed to update the status, will retry: {message}");
             self.warn_owner(object, write, Reason::StatusNotWritten, message);
         }
+        is_due
     }
 
-    /// Sends an Event if the write is that of a Service which ironlb serves.
+    /// Sends an Event if the write is that of an Eip, or of a Service which ironlb serves.
     fn warn_owner(&mut self, object: &ObjectRef, write: &Write, reason: Reason, message: String) {
         let Some(uid) = write.uid.clone() else { return };
         self.events.push(Event {

@@ -210,7 +210,12 @@ impl DueWrites<'_> {
 
         self.memory.delay_status(object, self.now + interval(projection.bytes()));
         let conditions = patch.status.conditions.iter().map(|timed| timed.condition.clone()).collect();
-        let write = Write { events: eip::events(projection), conditions, ..Write::new(eip.version, aim) };
+        let write = Write {
+            events: eip::events(projection),
+            conditions,
+            uid: Some(eip.uid.clone()),
+            ..Write::new(eip.version, aim)
+        };
         self.add(write, Action::PatchEip(patch));
     }
 

@@ -35,6 +35,8 @@ pub(crate) struct SpeakerFacts {
     pub(crate) missing_rules: Option<(MissingRules, WallTime)>,
     /// Set while pod failover avoids the pods of these nodes.
     pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
+    /// Why the SpeakerSummary cannot be written.
+    pub(crate) unwritten_summary: Option<(String, WallTime)>,
     pub(crate) receives_forwarded: bool,
     pub(crate) bgp: BgpFacts,
     pub(crate) incarnation: String,
@@ -72,6 +74,7 @@ impl SpeakerFacts {
                 .as_ref()
                 .map(|(cause, since)| problem(Reason::NftablesRulesMissing, cause.to_string(), since)),
             self.avoided.as_ref().map(pod_failover),
+            self.unwritten_summary.as_ref().map(unwritten_summary),
         ];
         conditions.into_iter().flatten().collect()
     }
@@ -264,7 +267,7 @@ fn missing_hellos(missing: &BTreeMap<InterfaceName, (MissingHellos, WallTime)>) 
 fn unstable_hellos((cause, since): &(Instability, WallTime)) -> Condition {
     let message = match cause {
         Instability::OwnLinks(interfaces) => format!(
-            "this node's link on {} loses frames, so nodes with a good link take over its Layer 2 addresses there; the \
+            "this node's link on {} loses frames to all hosts that it probes, so nodes with a good link take over its Layer 2 addresses there; the \
              addresses stay if no such node can serve them, or if the losses began when they arrived, as in a flood",
             interfaces.iter().map(InterfaceName::as_str).collect::<Vec<_>>().join(", ")
         ),
@@ -290,6 +293,12 @@ fn first_names<'a>(mut nodes: impl Iterator<Item = &'a NodeName>) -> String {
     let named: Vec<&str> = nodes.by_ref().take(3).map(NodeName::as_str).collect();
     let more = if nodes.next().is_some() { " and others" } else { "" };
     format!("{}{more}", named.join(", "))
+}
+
+fn unwritten_summary((cause, since): &(String, WallTime)) -> Condition {
+    let message =
+        format!("cannot write the SpeakerSummary, so other nodes decide by old facts about this one: {cause}");
+    problem(Reason::StatusNotWritten, message, since)
 }
 
 fn missing_key((cause, since): &(NoKey, WallTime)) -> Condition {

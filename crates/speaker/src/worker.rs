@@ -104,7 +104,7 @@ pub(crate) async fn run(context: Context) {
                 Some(Job::Apply(_)) if !context.jobs.is_empty() => (),
                 Some(Job::Apply(decision)) => this.apply(decision.into()),
                 Some(Job::CloseBgp { keeps_routes }) => this.close_bgp(keeps_routes),
-                None => return,
+                None => return this.write_last_report().await,
             },
             () = clock::sleep_until(observe_at.map(|at| at.max(paused_until))) => {
                 paused_until = this.observe().await;
@@ -343,6 +343,15 @@ impl Worker {
         self.context.writes.set_wanted(wanted, corrects_drift);
     }
 
+    /// Cordoned nodes advertise no route while the report of this one shows a session. After a hand-over, there is no
+    /// decision, and the next speaker reports.
+    async fn write_last_report(self) {
+        let Some(decision) = &self.decision else { return };
+        let summary = summary(&decision.report.shared, &self.unusable_gateways);
+        let last = [Content::Summary(Box::new(summary)), Content::Speaker(Box::new(self.speaker_facts(decision)))];
+        self.context.writes.finish(last).await;
+    }
+
     fn speaker_facts(&self, decision: &Decision) -> SpeakerFacts {
         let Context { incarnation, hello_keys, bgp, rules, .. } = &self.context;
         let Decision { step, report, .. } = decision;
@@ -353,6 +362,7 @@ impl Worker {
         SpeakerFacts {
             missing_rules: rules.missing,
             avoided: rules.avoided,
+            unwritten_summary: self.context.writes.problem_of_summary(),
             receives_forwarded: rules.is_receiving,
             report: report.clone(),
             kernel_answers: self.kernel_answers.clone(),

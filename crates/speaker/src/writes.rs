@@ -10,7 +10,7 @@ use ironlb_host::{Backoff, clock};
 use ironlb_k8s::watch::kind::OwnStatus;
 use ironlb_k8s::{Outcome, Stores, Writer};
 use ironlb_machine::{HandOver, Pace};
-use ironlb_model::{HelloKey, NodeName};
+use ironlb_model::{HelloKey, NodeName, WallTime};
 use ironlb_telemetry::fields;
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
@@ -25,6 +25,12 @@ const RETRIES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
 
 /// The extra wait after a failure that only an administrator can correct.
 const REFUSED_RETRY: Duration = Duration::from_secs(10);
+
+/// A write without a clear outcome is reported at this attempt. Chosen: a restart of the API server fails fewer.
+const KEEPS_FAILING: u32 = 3;
+
+/// The longest wait for the last report of a speaker that exits. Chosen: clients may wait for its successor.
+const LAST_WRITE_WITHIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Target {
@@ -58,8 +64,18 @@ pub(crate) enum Content {
     Snapshot(Arc<KeptSnapshot>),
 }
 
-/// What the API server got, or the extra wait before the next attempt.
-type Written = Result<Option<OwnStatus>, Duration>;
+/// What the API server got.
+type Written = Result<Option<OwnStatus>, Failure>;
+
+#[derive(Debug)]
+enum Failure {
+    /// Only an administrator can correct it.
+    Refused(String),
+    /// The API server did not answer, or answered with a fault of its own or of a webhook.
+    Unknown(String),
+    /// Other conditions report it, or it ends by itself.
+    Passing,
+}
 
 /// The writes of one target so far.
 #[derive(Debug)]
@@ -68,22 +84,45 @@ struct History {
     /// The status that the last successful write sent.
     sent: Option<OwnStatus>,
     backoff: Backoff,
+    /// The number of writes with an unknown outcome since the last success.
+    unknown: u32,
+    /// Why the writes keep failing, and since when this is known.
+    problem: Option<(String, WallTime)>,
 }
 
 impl History {
     fn new(target: &Target) -> Self {
-        Self { pace: target.pace(), sent: None, backoff: Backoff::new(RETRIES[0], RETRIES[1]) }
+        Self {
+            pace: target.pace(),
+            sent: None,
+            backoff: Backoff::new(RETRIES[0], RETRIES[1]),
+            unknown: 0,
+            problem: None,
+        }
     }
 
-    fn end_write(&mut self, written: Written) {
-        match written {
+    fn end_write(&mut self, target: &Target, written: Written) {
+        let (message, extra_wait) = match written {
             Ok(status) => {
-                self.sent = status;
+                (self.sent, self.unknown, self.problem) = (status, 0, None);
                 self.backoff.succeeded();
-                self.pace.end(Ok(()), clock::now());
+                return self.pace.end(Ok(()), clock::now());
             }
-            Err(extra) => self.pace.end(Err(self.backoff.failed() + extra), clock::now()),
+            Err(Failure::Refused(message)) => (Some(message), REFUSED_RETRY),
+            Err(Failure::Unknown(message)) => {
+                self.unknown = self.unknown.saturating_add(1);
+                ((self.unknown >= KEEPS_FAILING).then_some(message), Duration::ZERO)
+            }
+            Err(Failure::Passing) => (None, Duration::ZERO),
+        };
+
+        if let Some(message) = message
+            && self.problem.as_ref().is_none_or(|(known, _)| *known != message)
+        {
+            warn!(what = ?target, { fields::ERROR } = message, "cannot write this node's state; trying again later");
+            self.problem = Some((message, clock::wall_time()));
         }
+        self.pace.end(Err(self.backoff.failed() + extra_wait), clock::now());
     }
 }
 
@@ -127,6 +166,24 @@ impl Writes {
         }
     }
 
+    /// Why the SpeakerSummary cannot be written, and since when.
+    pub(crate) fn problem_of_summary(&self) -> Option<(String, WallTime)> {
+        self.targets.get(&Target::Summary)?.problem.clone()
+    }
+
+    /// Writes these contents at once, without retries. Waits for at most [`LAST_WRITE_WITHIN`].
+    pub(crate) async fn finish(mut self, last: [Content; 2]) {
+        let writes = async {
+            // An older write must not arrive later.
+            while self.tasks.join_next().await.is_some() {}
+            let [first, second] = last.map(|content| self.places.write(content));
+            tokio::join!(first, second)
+        };
+        if !matches!(tokio::time::timeout(LAST_WRITE_WITHIN, writes).await, Ok((Ok(_), Ok(_)))) {
+            warn!("cannot write the last report; other nodes rely on the old one until it expires");
+        }
+    }
+
     /// Returns when [`Writes::set_wanted`] must be called again. Cancel safe.
     pub(crate) async fn changed(&mut self) {
         let due = self.targets.values().filter_map(|history| history.pace.poll_timeout()).min();
@@ -135,7 +192,7 @@ impl Writes {
                 // A panic of a write is a bug, and the next process starts anew.
                 let (target, written) = ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
                 if let Some(history) = self.targets.get_mut(&target) {
-                    history.end_write(written);
+                    history.end_write(&target, written);
                 }
             }
             () = clock::sleep_until(due) => (),
@@ -157,12 +214,12 @@ impl Places {
         match content {
             Content::Speaker(facts) => {
                 let status = facts.status(env!("CARGO_PKG_VERSION"), clock::wall_time()).within_limits();
-                check_outcome("Speaker", writer.apply_speaker(node, &status).await)?;
+                check_outcome(writer.apply_speaker(node, &status).await)?;
                 Ok(Some(OwnStatus::Speaker(status.into())))
             }
             Content::Summary(status) => {
                 let status = status.within_limits();
-                check_outcome("SpeakerSummary", writer.apply_summary(node, &status).await)?;
+                check_outcome(writer.apply_summary(node, &status).await)?;
                 Ok(Some(OwnStatus::Summary(status.into())))
             }
             Content::Claims(claims) => {
@@ -186,24 +243,42 @@ impl Places {
         let Some(state) = self.state.clone() else { return Ok(None) };
         let written = tokio::task::spawn_blocking(move || state.write(name, content)).await;
         if let Err(error) = written.map_err(io::Error::other).flatten() {
-            warn!(name, { fields::ERROR } = %error, "cannot write a state file; trying again later");
-            return Err(REFUSED_RETRY);
+            return Err(Failure::Refused(format!("file {name}: {error}")));
         }
         Ok(None)
     }
 }
 
-/// The error is the extra wait before the next attempt.
-fn check_outcome(kind: &str, outcome: Outcome) -> Result<(), Duration> {
+fn check_outcome(outcome: Outcome) -> Result<(), Failure> {
     match outcome {
         Outcome::Written { .. } | Outcome::Unchanged { .. } => Ok(()),
-        Outcome::Refused { code, message } => {
-            warn!(kind, code, message, "the API server rejected this node's status; trying again later");
-            Err(REFUSED_RETRY)
-        }
+        Outcome::Refused { code, message } => Err(Failure::Refused(format!("{message} ({code})"))),
+        Outcome::Unknown { message } => Err(Failure::Unknown(message)),
         failed => {
-            debug!(kind, outcome = failed.category(), "this node's status was not written");
-            Err(Duration::ZERO)
+            debug!(outcome = failed.category(), "this node's status was not written");
+            Err(Failure::Passing)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusal_is_a_problem_at_once_and_an_unknown_outcome_only_if_it_lasts() {
+        let unknown = || Err(Failure::Unknown("webhook".to_owned()));
+        let mut history = History::new(&Target::Summary);
+        for (written, want) in [
+            (unknown(), None),
+            (unknown(), None),
+            (unknown(), Some("webhook")),
+            (Ok(None), None),
+            (unknown(), None),
+            (Err(Failure::Refused("policy".to_owned())), Some("policy")),
+        ] {
+            history.end_write(&Target::Summary, written);
+            assert_eq!(history.problem.as_ref().map(|(message, _)| message.as_str()), want);
         }
     }
 }

@@ -669,8 +669,8 @@ fn one_node_reports_why_no_node_advertises() {
                 local_on(site, 1);
                 edit_eip(site, |eip| eip.node_selector = edge());
             },
-            "NoLocalEndpoint",
-            Some(3),
+            "NodeNotSelected",
+            Some(1),
         ),
         (
             |site| {

@@ -84,3 +84,22 @@ fn the_message_names_only_the_services_of_the_same_namespace() {
         reported.iter().map(|(name, message)| (name.as_str(), message.contains("n/a"))).collect();
     assert_eq!(with_name, [("b", true), ("c", false)].into());
 }
+
+#[test]
+fn the_reason_for_a_local_service_comes_from_the_node_with_its_pod() {
+    let mut site = sharing(site(3, 0), &[("n/a", true, &[2])]);
+    edit_eip(&mut site, |eip| eip.interface = ironlb_model::InterfaceChoice::Named("eth0".into()));
+    site.speakers.insert(node_name(2), crate::site::reports(2, &[("br0", true, &["10.0.0.3/8"])]).into());
+
+    let mut reasons = Vec::new();
+    for node in 0..3 {
+        let candidates = (0..3).map(node_name).collect();
+        let mut view = LocalView { interfaces: interfaces(node), candidates, ..LocalView::new(node_name(node)) };
+        if node == 2 {
+            view.interfaces.by_name.get_mut(&"eth0".into()).unwrap().controller = Some("br0".into());
+        }
+        let report = decide(&site, &view, &Memory::default(), Timestamp::ZERO).report;
+        reasons.extend(report.withheld.into_iter().map(|why| (node, why.message)));
+    }
+    assert!(matches!(&reasons[..], [(2, message)] if message.contains("port of a bridge")), "{reasons:?}");
+}

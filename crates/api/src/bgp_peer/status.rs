@@ -18,6 +18,8 @@ pub struct BgpPeerStatus {
     pub nodes_count: Option<i64>,
     /// The number of nodes whose session is established.
     pub established_count: Option<i64>,
+    /// Both numbers, such as `2/3`.
+    pub established: Option<String>,
     /// The sessions of up to 16 nodes, by name. Failed sessions take precedence. `ironlb bgp` shows all sessions.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub nodes_peer_status: Option<BTreeMap<String, NodePeerStatus>>,

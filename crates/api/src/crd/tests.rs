@@ -111,9 +111,9 @@ fn as_numbers_take_four_bytes() {
             assert_eq!(schema["maximum"], f64::from(u32::MAX), "{version} {path}");
         }
     }
-    // BgpConf: spec.as, spec.asPerRack, status; BgpPeer: conf twice, config, status twice; in two versions. Speaker and
-    // its summary: three.
-    assert_eq!(seen, 22);
+    // BgpConf: spec.as, spec.asPerRack, status; BgpPeer: conf twice, config, status twice; in two versions. Speaker:
+    // three. Its summary: one.
+    assert_eq!(seen, 20);
 }
 
 #[test]

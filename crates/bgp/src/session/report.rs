@@ -6,7 +6,7 @@ use std::time::Duration;
 use ironlb_bgp_proto::codec::iana::{cease, error};
 use ironlb_bgp_proto::{COUNTED_AT_MOST, Counters, Down, DownReason, Negotiated, Notice, OwnAddresses, Peer, State};
 use ironlb_host::clock::now;
-use ironlb_model::Timestamp;
+use ironlb_model::{SessionError, Timestamp};
 use tracing::{debug, info, warn};
 
 use crate::bfd;
@@ -123,7 +123,7 @@ impl Report {
             );
         }
 
-        if down.was_up && !is_collision(&down.reason) {
+        if down.was_up && is_failure(&down.reason) {
             self.status.flaps += 1;
             self.status.last_end = Some(down.clone());
             self.status.last_end_at = Some(now());
@@ -185,12 +185,12 @@ impl Report {
         });
         if !(error.is_silence() && is_kept) {
             self.set_trouble(error);
-            self.status.is_refused = error.is_refused();
+            self.status.trouble_kind = error.kind();
         }
     }
 
     pub(super) fn set_trouble(&mut self, error: &dyn fmt::Display) {
-        self.status.is_refused = false;
+        self.status.trouble_kind = SessionError::Other;
         let message = error.to_string();
         if self.logged.as_ref() != Some(&message) {
             info!(peer = &*self.name, error = message, "no connection to the peer");
@@ -217,6 +217,7 @@ impl Report {
                   and is not backing off after an error",
             ),
         }
+        self.status.trouble_kind = SessionError::ConnectionClosed;
     }
 
     pub(super) fn on_connect_attempt(&mut self, address: Option<SocketAddr>) {
@@ -305,15 +306,14 @@ fn is_rejected_open(down: &Down) -> bool {
     down.notification().is_some_and(|notification| notification.code == error::OPEN)
 }
 
-/// True if the session ended only because of a connection collision: the peer kept the other connection, and nothing
-/// failed.
-fn is_collision(reason: &DownReason) -> bool {
+/// False if this node ended the session because of its settings, or if the peer kept the other connection of a collision.
+fn is_failure(reason: &DownReason) -> bool {
     match reason {
-        DownReason::Collision => true,
+        DownReason::Stopped(_) | DownReason::Reset(_) | DownReason::Reconfigured | DownReason::Collision => false,
         DownReason::NotificationReceived(notification) => {
-            (notification.code, notification.subcode) == (error::CEASE, cease::COLLISION_RESOLUTION)
+            (notification.code, notification.subcode) != (error::CEASE, cease::COLLISION_RESOLUTION)
         }
-        _ => false,
+        _ => true,
     }
 }
 
@@ -338,6 +338,15 @@ mod tests {
         ] {
             report.on_down(&Down { reason: reason.clone(), sent: None, was_up, retry_at: None });
             assert_eq!(report.status.last_down.as_ref().map(|down| &down.reason), Some(shown), "{name}");
+        }
+    }
+
+    #[test]
+    fn edit_of_the_own_settings_is_no_flap() {
+        let mut report = Report::new("r".into(), Arc::new(SharedStatus::new()));
+        for (reason, flaps) in [(DownReason::Reconfigured, 0), (DownReason::HoldTimerExpired, 1)] {
+            report.on_down(&Down { reason, sent: None, was_up: true, retry_at: None });
+            assert_eq!((report.status.flaps, report.status.last_end.is_some()), (flaps, flaps > 0));
         }
     }
 

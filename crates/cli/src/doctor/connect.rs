@@ -18,7 +18,7 @@ const MAX_TARGETS: usize = 200;
 const AT_ONCE: usize = 50;
 
 pub(super) async fn test(facts: &ClusterFacts) -> (Vec<ObjectFinding>, Test) {
-    let (mut targets, without_tcp) = connection_targets(&facts.snapshot, &facts.installation);
+    let (mut targets, untested) = connection_targets(&facts.snapshot, &facts.installation);
     // Without the addresses of this host, a failure counts as unknown.
     let own = ironlb_host::own_addresses().unwrap_or_default();
     if let Some(place) = place_in_cluster(&facts.snapshot, &own) {
@@ -30,7 +30,7 @@ pub(super) async fn test(facts: &ClusterFacts) -> (Vec<ObjectFinding>, Test) {
     let attempts: Vec<Attempt> = futures::stream::iter(targets).map(attempt).buffered(AT_ONCE).collect().await;
 
     let connected = attempts.iter().filter(|attempt| attempt.outcome == Outcome::Works).count();
-    let test = Test::Done { tried: attempts.len(), connected, without_tcp, over_limit };
+    let test = Test::Done { tried: attempts.len(), connected, untested, over_limit };
     (connection_findings(&facts.snapshot, &attempts, &own), test)
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ironlb_diagnose::{MAX_NAMED, ObjectFinding, counted};
+use ironlb_diagnose::{MAX_NAMED, ObjectFinding, Untested, counted};
 use ironlb_model::{Reason, Severity};
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ pub(super) enum Test {
     Done {
         tried: usize,
         connected: usize,
-        without_tcp: usize,
+        untested: Untested,
         over_limit: usize,
     },
 }
@@ -41,8 +41,12 @@ impl Test {
             Self::Done { tried: 0, .. } => {
                 "No connection was tested, because no announced address with a TCP port was found.".to_owned()
             }
-            Self::Done { tried, connected, without_tcp, over_limit } => {
-                let mut text = format!("This machine connected to {connected} of {}.", counted(*tried, "Service port"));
+            Self::Done { tried, connected, untested: Untested { unannounced, without_tcp }, over_limit } => {
+                let all = counted(tried + unannounced, "Service port");
+                let mut text = format!("This machine connected to {connected} of {all}.");
+                if *unannounced > 0 {
+                    text += &format!(" Not tested: {} without a working announcement.", counted(*unannounced, "port"));
+                }
                 if *without_tcp > 0 {
                     text += &format!(" Not tested: {} without a TCP port.", counted(*without_tcp, "address"));
                 }
@@ -58,8 +62,8 @@ impl Test {
 /// The objects for each message.
 type Cases = BTreeMap<String, Vec<String>>;
 
-/// The severity, the reason, and its name.
-type Kind = (Severity, Reason, String);
+/// The severity, the reason, the fix, and the name of the reason.
+type Kind = (Severity, Reason, &'static str, String);
 
 /// The results of all checks.
 #[derive(Debug, Default)]
@@ -78,8 +82,8 @@ impl Findings {
     }
 
     pub(super) fn add_test(&mut self, found: Vec<ObjectFinding>, test: Test) {
-        for ObjectFinding { reason, name, object, message } in found {
-            self.all.entry((reason.severity(), reason, name)).or_default().entry(message).or_default().push(object);
+        for ObjectFinding { reason, name, object, message, severity, fix } in found {
+            self.all.entry((severity, reason, fix, name)).or_default().entry(message).or_default().push(object);
         }
         self.test = test;
     }
@@ -87,17 +91,17 @@ impl Findings {
     /// The findings in the order of `all`, except that each one follows its possible causes.
     fn causes_first(&self) -> Vec<(&Kind, &Cases)> {
         let mut reasons = Vec::new();
-        for (_, reason, _) in self.all.keys() {
+        for (_, reason, ..) in self.all.keys() {
             self.push_after_causes(*reason, &mut reasons);
         }
 
         let mut ordered: Vec<_> = self.all.iter().collect();
-        ordered.sort_by_key(|((_, reason, _), _)| reasons.iter().position(|one| one == reason));
+        ordered.sort_by_key(|((_, reason, ..), _)| reasons.iter().position(|one| one == reason));
         ordered
     }
 
     fn push_after_causes(&self, reason: Reason, reasons: &mut Vec<Reason>) {
-        for (_, cause, _) in self.all.keys().filter(|(_, found, _)| reason.causes().contains(found)) {
+        for (_, cause, ..) in self.all.keys().filter(|(_, found, ..)| reason.causes().contains(found)) {
             self.push_after_causes(*cause, reasons);
         }
         reasons.push(reason);
@@ -122,7 +126,26 @@ impl Findings {
 
     /// The names of the findings that are more severe than warnings.
     pub(crate) fn problems(&self) -> Vec<&str> {
-        self.all.keys().filter(|(severity, ..)| *severity < Severity::Warning).map(|(.., name)| name.as_str()).collect()
+        let severe = self.all.keys().filter(|(severity, ..)| *severity < Severity::Warning);
+        let mut names: Vec<&str> = severe.map(|(.., name)| name.as_str()).collect();
+        names.dedup();
+        names
+    }
+
+    /// Adds only the result, for a screen that does not show the findings.
+    pub(crate) fn show_summary(&self, screen: &mut Screen) {
+        let names = self.problems().join(", ");
+        let warnings = counted(self.count(Severity::Warning), "warning");
+        let (tone, text) = match self.exit_code() {
+            0 if self.all.is_empty() => (Tone::Good, "No errors found.".to_owned()),
+            0 => (Tone::Warning, format!("No errors found. ironlb doctor shows {warnings}.")),
+            NOT_KNOWN => (Tone::Warning, format!("Some checks were inconclusive ({names}). Run ironlb doctor.")),
+            _ => (
+                Tone::Bad,
+                format!("Found {} ({names}). Run ironlb doctor.", counted(self.count(Severity::Error), "error")),
+            ),
+        };
+        screen.paragraph(tone, &text);
     }
 
     pub(crate) fn text(&self) -> Screen {
@@ -133,7 +156,7 @@ impl Findings {
 
     /// Adds the findings down to this severity, and the result.
     pub(crate) fn show(&self, screen: &mut Screen, lowest: Severity) {
-        for ((severity, reason, name), cases) in self.causes_first() {
+        for ((severity, reason, fix, name), cases) in self.causes_first() {
             if *severity > lowest {
                 continue;
             }
@@ -141,7 +164,7 @@ impl Findings {
             screen.paragraph(Tone::of(*severity), &heading);
             show_cases(screen, cases);
 
-            let mut fix = format!("  Fix: {}", reason.fix());
+            let mut fix = format!("  Fix: {fix}");
             if !reason.page().is_empty() {
                 fix += &format!(" See docs/{}", reason.page());
             }
@@ -176,14 +199,14 @@ impl Findings {
 
     /// Fields may be added and never change their meaning.
     pub(crate) fn json(&self) -> Value {
-        let findings = self.causes_first().into_iter().map(|((severity, reason, name), cases)| {
+        let findings = self.causes_first().into_iter().map(|((severity, reason, fix, name), cases)| {
             let cases = cases.iter().map(|(message, objects)| json!({"objects": objects, "message": message}));
             json!({
                 "severity": severity.name(),
                 "reason": name,
                 "summary": reason.summary(),
                 "cases": cases.collect::<Vec<_>>(),
-                "fix": reason.fix(),
+                "fix": fix,
             })
         });
 

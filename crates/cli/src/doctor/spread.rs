@@ -29,6 +29,5 @@ pub(super) fn findings(facts: &ClusterFacts) -> Vec<ObjectFinding> {
 }
 
 fn finding(object: &ObjectRef, message: String) -> ObjectFinding {
-    let reason = Reason::RebalanceSuggested;
-    ObjectFinding { reason, name: reason.to_string(), object: object.to_string(), message }
+    ObjectFinding::new(Reason::RebalanceSuggested.name(), object, message)
 }

@@ -117,7 +117,12 @@ fn facts(patch: &Value) -> ClusterFacts {
     let deployment = "ironlb-system/ironlb-controller".to_owned();
     let controller = Some(Controller { deployment, arguments: Vec::new(), wanted: 2, ready: 2 });
     let running = Running { settings: Settings::default(), source: String::new(), controller, missing: None };
-    let leader = Leader { holder: "a".to_owned(), lasts: Duration::from_secs(15), renewed_ago: Some(Duration::ZERO) };
+    let leader = Leader {
+        holder: "a".to_owned(),
+        lasts: Duration::from_secs(15),
+        renewed_ago: Some(Duration::ZERO),
+        clock_offset: 0,
+    };
     let mut facts = ClusterFacts::new(running, snapshot, details, Vec::new(), "2026-01-02T03:04:05Z".parse().unwrap());
     facts.installation.leader = Some(leader);
     facts
@@ -126,7 +131,7 @@ fn facts(patch: &Value) -> ClusterFacts {
 /// The severity and the name of each finding.
 fn names(facts: &ClusterFacts) -> String {
     let names: Vec<String> =
-        examine(facts).all.keys().map(|(severity, _, name)| format!("{severity:?} {name}")).collect();
+        examine(facts).all.keys().map(|(severity, .., name)| format!("{severity:?} {name}")).collect();
     names.join(", ")
 }
 
@@ -179,7 +184,8 @@ fn problems_of_the_installation_are_found() {
             serves_classless,
         });
     }
-    let rows: [(&str, Change, &str); 16] = [
+    let rows: [(&str, Change, &str); 17] = [
+        ("a clock is behind", |f| f.installation.leader.as_mut().unwrap().clock_offset = -120, "Warning ClockSkew"),
         ("no Deployment", |f| f.installation.controller = None, "Error ControllerNotReady"),
         (
             "scaled to zero",
@@ -263,6 +269,47 @@ fn problems_of_nodes_are_found() {
 }
 
 #[test]
+fn node_that_is_off_is_an_error_only_if_the_others_cannot_fail_over() {
+    let off =
+        |message: &str| json!({"status": {"conditions": [{"type": "Ready", "status": "False", "message": message}]}});
+    let (dead, shutting_down) = (off(""), off("node is shutting down"));
+    let only_two = json!({"spec": {"nodeSelector": {"matchLabels": {"edge": "yes"}}}});
+    let edge = json!({"metadata": {"labels": {"edge": "yes"}}});
+    let mut dead_edge = dead.clone();
+    merge(&mut dead_edge, &edge);
+    let exited = json!({"status": {"ready": false}});
+    for (patch, want) in [
+        (json!({"Node n3": dead}), "Warning NodeNotReady"),
+        (json!({"Node n3": shutting_down}), "Warning NodeDrained"),
+        (json!({"Node n3": dead_edge, "Node n2": edge, "Eip lan": only_two}), "Error NodeNotReady"),
+    ] {
+        let mut all = json!({"Speaker n3": exited});
+        merge(&mut all, &patch);
+        let mut facts = facts(&all);
+        let trouble = Some("ContainerCreating".to_owned());
+        let pod = PodState { is_speaker: true, node: Some("n3".into()), trouble, ..PodState::default() };
+        facts.installation.pods.insert("speaker-n3".to_owned(), Arc::new(pod));
+        assert_eq!(names(&facts), want, "{patch}");
+    }
+}
+
+#[test]
+fn status_shows_the_sessions_and_ends_with_the_result() {
+    let text = |patch: &Value| {
+        let facts = facts(patch);
+        let mut screen = crate::status::screen(&facts);
+        examine(&facts).show_summary(&mut screen);
+        screen.to_string()
+    };
+    let well = text(&json!({}));
+    assert!(well.contains("2/2") && well.ends_with("\nNo errors found.\n"), "{well}");
+    let down = text(&with_session(&json!({"state": "IDLE", "bfd": null})));
+    assert!(down.contains("1/2") && down.ends_with("Found 1 error (BgpSessionDown). Run ironlb doctor.\n"), "{down}");
+    let without_as = text(&json!({"BgpConf default": {"spec": {"as": null}}}));
+    assert!(without_as.contains("BgpConf default is not ready"), "{without_as}");
+}
+
+#[test]
 fn the_exclude_label_counts_by_the_mode_of_the_speakers() {
     let worker = json!({"metadata": {"labels": {"node.kubernetes.io/exclude-from-external-load-balancers": ""}}});
     let mut master = worker.clone();
@@ -291,6 +338,11 @@ fn problems_of_bgp_are_found() {
         (down, "Error BgpSessionDown"),
         (switched_off, "Warning BgpPeerDisabled"),
         (with_session(&json!({"bfd": {"state": "Down"}})), "Error BfdDown"),
+        (
+            with_session(&json!({"state": "IDLE", "lastErrorCode": "Timeout", "bfd": {"state": "Down"}})),
+            "Error BgpSessionDown",
+        ),
+        (with_session(&json!({"state": "CONNECT", "bfd": {"state": "Down"}})), "Error BfdDown"),
         (with_session(&json!({"bfd": null})), "Warning BfdDisabled"),
         (with_session(&json!({"gracefulRestart": false})), "Warning GracefulRestartDisabled"),
         (
@@ -310,29 +362,33 @@ fn problems_of_bgp_are_found() {
 }
 
 #[test]
-fn the_newest_error_of_a_session_chooses_its_hint() {
+fn the_newest_error_of_a_session_chooses_its_fix() {
     for (error, want) in [
         ("BadPeerAs", "spec.conf.peerAs"),
         ("BadRouterId", "spec.routerId"),
-        ("ConnectionRefused", "start BGP"),
+        ("BadLocalAs", "spec.as"),
+        ("ConnectionRefused", "Start BGP"),
+        ("ConnectionClosed", "as a neighbor"),
+        ("Unreachable", "neighborAddress"),
+        ("Timeout", "passwords"),
         ("HoldTimerExpired", "router's load"),
         ("SpeakerExited", "next speaker pod"),
     ] {
         let session =
             json!({"state": "IDLE", "lastError": "any text", "lastErrorCode": error, "lastEnd": "hold timer expired"});
         let page = examine(&facts(&with_session(&session))).json();
-        assert!(page["findings"][0]["cases"][0]["message"].as_str().unwrap().contains(want), "{error}: {page}");
+        assert!(page["findings"][0]["fix"].as_str().unwrap().contains(want), "{error}: {page}");
     }
 }
 
 #[test]
 fn session_without_an_answer_names_multihop_and_ttl_security() {
     for (router, is_far) in [("192.0.2.254", false), ("198.51.100.1", true)] {
-        let mut patch = with_session(&json!({"state": "CONNECT", "lastError": "the router cannot be reached"}));
+        let mut patch = with_session(&json!({"state": "CONNECT", "lastErrorCode": "Timeout"}));
         merge(&mut patch, &json!({"BgpPeer leaf": {"spec": {"conf": {"neighborAddress": router}}}}));
         let finding = examine(&facts(&patch)).json()["findings"][0].clone();
-        assert_eq!(finding["cases"].to_string().contains("spec.ebgpMultihop"), is_far, "{finding}");
-        assert!(finding["fix"].to_string().contains("spec.ttlSecurity"), "{finding}");
+        assert_eq!(finding["fix"].to_string().contains("spec.ebgpMultihop"), is_far, "{finding}");
+        assert_eq!(finding["fix"].to_string().contains("spec.ttlSecurity"), !is_far, "{finding}");
     }
 }
 
@@ -508,12 +564,12 @@ async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
 fn cause_is_named_if_the_objects_have_it() {
     let text = |facts: &ClusterFacts| examine(facts).text().to_string();
     let mut refused = facts(&json!({"Service web": {"status": null}}));
-    refused
-        .installation
-        .refusals
-        .insert(ironlb_model::ServiceId::new("shop", "web"), "policy freeze denied it".to_owned());
+    refused.installation.refusals.insert(
+        ironlb_model::ObjectRef::Service(ironlb_model::ServiceId::new("shop", "web")),
+        "policy freeze denied it".to_owned(),
+    );
     assert_eq!(names(&refused), "Error StatusNotWritten");
-    assert!(text(&refused).contains("policy freeze"));
+    assert!(text(&refused).contains("policy freeze denied it; meanwhile no other Service gets 192.0.2.100"));
 
     let expired = json!({"status": {"ready": false, "expiredTime": "2026-01-02T03:04:05Z"}});
     assert!(text(&facts(&json!({"Speaker n1": expired}))).contains("still receive its hellos"));
@@ -554,6 +610,7 @@ fn stuck_service_that_ironlb_does_not_serve_is_a_warning() {
         (None, None, Some("serviceSelection")),
         (Some("example.org/gateway"), None, Some("loadBalancerClass")),
         (Some("example.org/gateway"), Some("192.0.2.101"), Some("loadBalancerClass")),
+        (Some("tailscale"), None, Some("Tailscale operator")),
         (Some("example.org/lb"), Some("203.0.113.1"), None),
     ] {
         let ingress = address.map(|address| json!([{"ip": address}]));
@@ -639,12 +696,7 @@ fn cause_is_printed_before_its_effects() {
 #[test]
 fn all_reasons_can_be_ordered() {
     let reasons = ironlb_model::Reason::CHAPTERS.iter().flat_map(|(_, all)| *all);
-    let found = reasons.map(|&reason| ironlb_diagnose::ObjectFinding {
-        reason,
-        name: reason.to_string(),
-        object: String::new(),
-        message: String::new(),
-    });
+    let found = reasons.map(|reason| ironlb_diagnose::ObjectFinding::new(reason.name(), "", ""));
     assert_eq!(Findings::new(found.collect()).json()["findings"][0]["reason"], "CrdMissing");
 }
 

@@ -1,9 +1,9 @@
 //! The JSON output. Fields may be added and never change their meaning. A part that the user may not read is null.
 
-use ironlb_model::{Condition, Eip, Leader, Missing, NodeName, Part, Snapshot, SpeakerReport};
+use ironlb_model::{BgpConf, BgpPeer, Condition, Eip, Leader, Missing, NodeName, Part, Snapshot, SpeakerReport};
 use serde_json::{Value, json};
 
-use super::{Lacking, NodeState, Served, by_node, speaker_state};
+use super::{Lacking, NodeState, Served, by_node, conf_problem, peer_problem, speaker_state};
 use crate::cluster::Running;
 
 pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
@@ -36,6 +36,8 @@ pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Lea
         "controller": controller,
         "otherLoadBalancers": others.collect::<Vec<_>>(),
         "speakers": if_readable(Part::Speakers, speakers.collect()),
+        "bgpConfs": if_readable(Part::BgpConfs, snapshot.bgp_confs.values().map(|conf| bgp_conf(snapshot, conf)).collect()),
+        "bgpPeers": if_readable(Part::BgpPeers, snapshot.bgp_peers.values().map(|peer| bgp_peer(snapshot, peer)).collect()),
         "eips": if_readable(Part::Eips, snapshot.eips.values().map(|eip| self::eip(eip)).collect()),
         "services": if_readable(Part::Services, services(&Served::of(snapshot, missing))),
         "leftOut": missing.iter().map(left_out).collect::<Vec<_>>(),
@@ -65,6 +67,16 @@ fn speaker(node: &NodeName, node_state: NodeState, report: Option<&SpeakerReport
             "vip": claim.vip.to_string(), "mac": claim.mac.to_string(),
         })).collect::<Vec<_>>()),
     })
+}
+
+fn bgp_conf(snapshot: &Snapshot, conf: &BgpConf) -> Value {
+    json!({"name": conf.name, "problem": conf_problem(snapshot, conf).as_ref().map(condition)})
+}
+
+fn bgp_peer(snapshot: &Snapshot, peer: &BgpPeer) -> Value {
+    let nodes = ironlb_diagnose::peer_nodes(snapshot, peer);
+    let problem = peer_problem(snapshot, peer);
+    json!({"name": peer.name, "nodes": nodes.count, "established": nodes.established, "problem": problem.as_ref().map(condition)})
 }
 
 fn lease(leader: &Leader) -> Value {

@@ -55,7 +55,7 @@ fn with_node(snapshot: &mut Snapshot, name: &str, ready: &str, speaker: Option<V
 
 fn led_by(holder: &str, renewed_ago: Option<u64>) -> Leader {
     let renewed_ago = renewed_ago.map(Duration::from_secs);
-    Leader { holder: holder.to_owned(), lasts: Duration::from_secs(15), renewed_ago }
+    Leader { holder: holder.to_owned(), lasts: Duration::from_secs(15), renewed_ago, clock_offset: 0 }
 }
 
 #[test]
@@ -66,10 +66,6 @@ fn the_age_of_the_lease_decides_whether_its_holder_leads() {
     for (ago, says) in [
         (None, "; abc is the leader\n"),
         (Some(3), "; abc is the leader, and renewed its Lease 3 s ago\n"),
-        (
-            Some(16),
-            "; abc holds the Lease, but last renewed it 16 s ago (lease duration: 15 s); it may have stopped, or the clocks are skewed\n",
-        ),
         (
             Some(900),
             "; there is no leader, so no addresses are allocated: abc last renewed its Lease 900 s ago (lease duration: 15 s)\n",

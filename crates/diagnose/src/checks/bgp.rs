@@ -10,19 +10,37 @@ use crate::finding::{Findings, Installation, SessionDetails};
 /// `datacenter`.
 const SHORT_HOLD_SECONDS: u64 = 9;
 
-fn likely_fix(error: SessionError) -> Option<&'static str> {
-    Some(match error {
-        SessionError::SpeakerExited => "wait for the next speaker pod on this node",
-        SessionError::BadPeerAs => {
-            "set spec.conf.peerAs to the AS number of the router, and the router's remote AS to that of the BgpConf"
+const MULTIHOP: &str = "The router is not in a subnet of the node. Check `spec.conf.neighborAddress`. If it is right, set \
+    `spec.ebgpMultihop` in the BgpPeer, and multihop on the router.";
+
+fn fix_for(error: SessionError) -> &'static str {
+    match error {
+        SessionError::SpeakerExited => "Wait for the next speaker pod on this node.",
+        SessionError::BadPeerAs => "Set `spec.conf.peerAs` of the BgpPeer to the AS number of the router.",
+        SessionError::BadLocalAs => {
+            "Configure the router to expect the AS number of the node, or correct `spec.as` of the BgpConf."
         }
         SessionError::BadRouterId => {
-            "give each node and the router its own router ID: remove spec.routerId from the BgpConf"
+            "Give each node and the router its own router ID: remove `spec.routerId` from the BgpConf."
         }
-        SessionError::ConnectionRefused => "start BGP on the router, and check the address and the port in the BgpPeer",
-        SessionError::HoldTimerExpired => "check the network between the node and the router, and the router's load",
-        SessionError::Other => return None,
-    })
+        SessionError::ConnectionRefused => {
+            "Start BGP on the router, and add the node as a neighbor. Check the address and the port in the BgpPeer."
+        }
+        SessionError::ConnectionClosed => {
+            "Add the node's address as a neighbor on the router. If it is there, check the router's log: after an \
+             error, a router may refuse the node for some minutes."
+        }
+        SessionError::Unreachable => {
+            "Check `spec.conf.neighborAddress` of the BgpPeer, that the router is up, and the node's route to it."
+        }
+        SessionError::Timeout => {
+            "Check these causes: the passwords differ, a firewall drops TCP port 179, `spec.conf.neighborAddress` is \
+             wrong, or the router has TTL security (GTSM) and needs `spec.ttlSecurity`."
+        }
+        SessionError::HoldTimerExpired => "Check the network between the node and the router, and the router's load.",
+        SessionError::BfdDown => Reason::BfdDown.fix(),
+        SessionError::Other => Reason::BgpSessionDown.fix(),
+    }
 }
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
@@ -96,10 +114,6 @@ fn check_session(
     found: &mut Findings,
 ) {
     let object = format!("{} to BgpPeer {}", report.node, session.peer);
-    if let Some(why) = &session.why_bfd_is_down {
-        found.add(Reason::BfdDown, &object, why);
-    }
-
     let Some(why) = &session.why_down else {
         check_established_session(session, peering, &object, found);
         return;
@@ -109,19 +123,34 @@ fn check_session(
         return;
     }
 
-    let message = match likely_fix(session.error) {
-        Some(fix) => format!("{why}; {fix}"),
-        None if peering.is_some_and(|peering| needs_multihop(snapshot, report, peering)) => format!(
-            "{why}; the router is not directly connected to this node, so set spec.ebgpMultihop in the BgpPeer, \
-             and multihop on the router"
-        ),
-        None => why.clone(),
+    // A session may wait for BFD before its OPEN. With any other error, BFD is down only as a result.
+    if let Some(why) = &session.why_bfd_is_down
+        && matches!(session.error, SessionError::BfdDown | SessionError::Other)
+    {
+        found.add(Reason::BfdDown, object, format!("{why}; the BGP session is down too"));
+        return;
+    }
+
+    let own_asn = report.bgp.sessions.get(&session.peer).and_then(|reported| reported.local_asn);
+    let message = match own_asn {
+        Some(asn) if session.error == SessionError::BadLocalAs => format!("{why}; the node has AS number {asn}"),
+        _ => why.clone(),
     };
-    found.add(Reason::BgpSessionDown, object, message);
+    let is_silent = matches!(session.error, SessionError::Unreachable | SessionError::Timeout);
+    let is_too_far = is_silent && peering.is_some_and(|peering| needs_multihop(snapshot, report, peering));
+    found.add_with_fix(
+        Reason::BgpSessionDown,
+        object,
+        message,
+        if is_too_far { MULTIHOP } else { fix_for(session.error) },
+    );
 }
 
 /// Warns if the session flaps, or lacks a protection against restarts and failures.
 fn check_established_session(session: &SessionDetails, peering: Option<&Peering>, object: &str, found: &mut Findings) {
+    if let Some(why) = &session.why_bfd_is_down {
+        found.add(Reason::BfdDown, object, why);
+    }
     if let Some(why) = &session.recent_end {
         found.add(Reason::BgpSessionFlapping, object, why);
     }

@@ -25,7 +25,8 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         let eip = projection.eip;
         // While OpenELB runs, the controller only observes.
         if eip.status.conditions.is_empty() && snapshot.openelb.is_empty() {
-            found.add(Reason::StatusNotWritten, object(eip), "");
+            let refusal = ironlb.refusals.get(&ObjectRef::Eip(eip.name.clone()));
+            found.add(Reason::StatusNotWritten, object(eip), refusal.map_or("", String::as_str));
         }
         add_conditions(&projection, found);
 

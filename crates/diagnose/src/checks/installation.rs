@@ -1,32 +1,52 @@
 //! Checks of the controller, the pods, other load balancers, and the fields of all objects.
 
-use ironlb_model::{NamespaceName, ObjectRef, Part, Reason, Snapshot};
+use ironlb_model::{Controller, NamespaceName, ObjectRef, Part, Reason, Snapshot};
 
+use super::nodes::is_shutting_down;
 use crate::finding::{Findings, Installation};
 
 /// The label with which a namespace chooses its Pod Security Standard.
 const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
 
+/// In seconds. Chosen: longer than a write can take.
+const TOLERATED_SKEW: u64 = 10;
+
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     check_missing_parts(ironlb, found);
-    check_controller(ironlb, found);
+    check_controller(snapshot, ironlb, found);
+    check_clock_of_leader(ironlb, found);
     check_speaker_set(snapshot, ironlb, found);
-    check_pods(ironlb, found);
+    check_pods(snapshot, ironlb, found);
     check_other_load_balancers(snapshot, found);
     add_issues(snapshot, found);
 }
 
-fn check_pods(ironlb: &Installation, found: &mut Findings) {
+fn check_pods(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for (name, pod) in &ironlb.pods {
         let on = pod.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
         let object = format!("Pod {}/{name}{on}", ironlb.namespace);
-        if let Some(trouble) = &pod.trouble {
+        let is_caused_by_node = match &pod.node {
+            // Such a node has a finding of its own, unless only its kubelet has failed.
+            Some(node) => {
+                snapshot.nodes.get(node).is_some_and(|node| !snapshot.is_alive(node) || is_shutting_down(node))
+            }
+            None => !pod.is_speaker && has_lost_controllers_to_shutdowns(snapshot, ironlb),
+        };
+        if let Some(trouble) = pod.trouble.as_ref().filter(|_| !is_caused_by_node) {
             found.add(Reason::PodNotReady, &object, trouble);
         }
         if pod.was_out_of_memory {
             found.add(Reason::OOMKilled, object, "");
         }
     }
+}
+
+/// True if a controller works, and each missing one may have run on a node that is shutting down.
+fn has_lost_controllers_to_shutdowns(snapshot: &Snapshot, ironlb: &Installation) -> bool {
+    let nodes = snapshot.nodes.values().filter(|node| is_shutting_down(node)).count();
+    ironlb.controller.as_ref().is_some_and(|Controller { wanted, ready, .. }| {
+        *ready > 0 && usize::try_from(wanted - ready).is_ok_and(|missing| (1..=nodes).contains(&missing))
+    })
 }
 
 /// Adds the mistakes in all objects, except in Services that ironlb does not serve.
@@ -59,7 +79,7 @@ fn check_missing_parts(ironlb: &Installation, found: &mut Findings) {
     }
 }
 
-fn check_controller(ironlb: &Installation, found: &mut Findings) {
+fn check_controller(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     let Some(controller) = &ironlb.controller else {
         if ironlb.has(&[Part::Controller]) {
             found.add(
@@ -71,7 +91,7 @@ fn check_controller(ironlb: &Installation, found: &mut Findings) {
         return;
     };
 
-    if controller.ready < controller.wanted.max(1) {
+    if controller.ready < controller.wanted.max(1) && !has_lost_controllers_to_shutdowns(snapshot, ironlb) {
         let message = format!("{} of {} replicas are ready", controller.ready, controller.wanted);
         found.add(Reason::ControllerNotReady, format!("Deployment {}", controller.deployment), message);
     }
@@ -84,11 +104,21 @@ fn lease_problem(ironlb: &Installation) -> Option<String> {
     let Some(leader) = &ironlb.leader else {
         return ironlb.has(&[Part::Leader]).then(|| "no controller holds it".to_owned());
     };
-    if !leader.is_late() {
-        return None;
-    }
-    let doubt = if leader.is_expired() { "" } else { ", or the clocks are skewed" };
-    Some(format!("{} has not renewed it for {} s{doubt}", leader.holder, leader.renewed_ago?.as_secs()))
+    let ago = leader.renewed_ago.filter(|_| leader.is_expired())?;
+    Some(format!("{} has not renewed it for {} s", leader.holder, ago.as_secs()))
+}
+
+fn check_clock_of_leader(ironlb: &Installation, found: &mut Findings) {
+    let Some(leader) = ironlb.leader.as_ref().filter(|one| one.clock_offset.unsigned_abs() > TOLERATED_SKEW) else {
+        return;
+    };
+    let pod = ironlb.pods.iter().find(|(name, _)| leader.holder.starts_with(name.as_str()));
+    let object = match pod.and_then(|(_, pod)| pod.node.clone()) {
+        Some(node) => ObjectRef::Node(node).to_string(),
+        None => format!("The node of {}", leader.holder),
+    };
+    let direction = if leader.clock_offset < 0 { "behind" } else { "ahead" };
+    found.add(Reason::ClockSkew, object, format!("its clock is {} s {direction}", leader.clock_offset.unsigned_abs()));
 }
 
 fn check_speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {

@@ -5,9 +5,10 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::annotation::DRAIN;
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
-use ironlb_model::{Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport};
+use ironlb_model::{DrainCause, Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport, is_same_lan};
 
 use crate::finding::{Findings, Installation, SpeakerDetails};
+use crate::obstacle::is_selected;
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
@@ -59,6 +60,9 @@ fn check_lan_members(snapshot: &Snapshot, report: &SpeakerReport, found: &mut Fi
 fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &SpeakerDetails, found: &mut Findings) {
     let node = object(&report.node);
     let is_cordoned = snapshot.nodes.get(&report.node).is_some_and(|node| node.cordoned);
+    if snapshot.nodes.get(&report.node).is_some_and(|node| is_shutting_down(node)) {
+        return add_shutdown(&report.node, found);
+    }
     if let Some(cause) = &details.drain {
         found.add(Reason::NodeDrained, &node, cause);
     } else if is_cordoned && !report.owned.is_empty() {
@@ -77,6 +81,15 @@ fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &Spea
     }
 }
 
+pub(super) fn is_shutting_down(node: &Node) -> bool {
+    node.drain == Some(DrainCause::Shutdown)
+}
+
+fn add_shutdown(node: &NodeName, found: &mut Findings) {
+    let fix = "No action is needed. The node announces addresses again after its next boot.";
+    found.add_with_fix(Reason::NodeDrained, object(node), "it is shutting down", fix);
+}
+
 /// Why a cordoned node has not handed over its addresses.
 fn why_addresses_stay(report: &SpeakerReport, details: &SpeakerDetails) -> String {
     if has_problem(details, Reason::NftablesRulesMissing) {
@@ -91,8 +104,30 @@ fn why_addresses_stay(report: &SpeakerReport, details: &SpeakerDetails) -> Strin
 fn check_missing_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for node in snapshot.nodes.values().filter(|node| !snapshot.has_speaker(&node.name)) {
         let (reason, message) = why_speaker_is_missing(snapshot, ironlb, node);
-        found.add(reason, object(&node.name), message);
+        if reason != Reason::NodeNotReady || !can_fail_over_without(snapshot, node) {
+            found.add(reason, object(&node.name), message);
+        } else if is_shutting_down(node) {
+            add_shutdown(&node.name, found);
+        } else {
+            found.add_warning(reason, object(&node.name), format!("{message}; the other nodes can still fail over"));
+        }
     }
+}
+
+/// True if two speakers are left for each Eip that selects this node, and on each of its LANs.
+fn can_fail_over_without(snapshot: &Snapshot, node: &Node) -> bool {
+    let others = || {
+        let current = snapshot.speakers.values().filter(|report| report.ready);
+        current.filter_map(|report| Some((snapshot.nodes.get(&report.node).filter(|other| other.ready)?, report)))
+    };
+    let mut eips = snapshot.eips.values().filter(|eip| is_selected(node, eip));
+    let last_report = snapshot.speakers.get(&node.name);
+    let mut lans = last_report.iter().flat_map(|report| report.lans.keys().map(|name| report.prefixes_of(name)));
+    let is_on = |report: &SpeakerReport, lan| report.lans.keys().any(|name| is_same_lan(report.prefixes_of(name), lan));
+
+    others().count() >= 2
+        && eips.all(|eip| others().filter(|(other, _)| is_selected(other, eip)).count() >= 2)
+        && lans.all(|lan| others().filter(|(_, report)| is_on(report, lan)).count() >= 2)
 }
 
 fn why_speaker_is_missing(snapshot: &Snapshot, ironlb: &Installation, node: &Node) -> (Reason, &'static str) {

@@ -38,9 +38,10 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
 fn add_conditions(state: &ServiceState, ironlb: &Installation, found: &mut Findings) {
     let object = ObjectRef::Service(state.service.id.clone());
     if state.assigned.reason == Reason::StatusNotWritten
-        && let Some(refusal) = ironlb.refusals.get(&state.service.id)
+        && let Some(refusal) = ironlb.refusals.get(&object)
     {
-        found.add(Reason::StatusNotWritten, &object, refusal);
+        let message = format!("{refusal}; meanwhile no other Service gets {}", named(state.unwritten.iter()));
+        found.add(Reason::StatusNotWritten, &object, if state.unwritten.is_empty() { refusal } else { &message });
     } else {
         found.add_condition(&object, &state.assigned);
     }
@@ -100,6 +101,10 @@ fn symptom(service: &Service, pools: &Pools<'_>, reachable: &BTreeSet<IpAddr>) -
 }
 
 fn how_to_select(service: &Service, why: NotOurs) -> String {
+    if service.load_balancer_class.as_deref() == Some("tailscale") {
+        // With this class, ironlb would publish a private Service on the LAN.
+        return "its class is for the Tailscale operator, so check that operator's logs".to_owned();
+    }
     if let Some(class) = &service.load_balancer_class {
         // The class is immutable, and often a controller sets it.
         return format!("add {class} to the chart value loadBalancerClass");

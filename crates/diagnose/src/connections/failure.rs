@@ -3,13 +3,15 @@
 use std::net::IpAddr;
 
 use ironlb_model::well_known::annotation::DRAIN;
-use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport};
+use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport, TrafficPolicy};
 
 use super::{Attempt, Outcome, is_on_link, other_default_interface, shared_subnet};
 
 const SECOND_NETWORK: &str = "docs/layer2.md#addresses-on-a-second-network";
 const CLIENTS_BESIDE_NODES: &str = "docs/routers.md#clients-in-the-subnet-of-the-nodes";
 const NODE_FIREWALL: &str = "check that the nodes' firewall allows forwarding";
+const NODE_AS_GATEWAY: &str = "if a node is this machine's VPN gateway or router, it drops the packets unless it has a \
+                               pod, so set externalTrafficPolicy to Cluster (docs/neighbors.md#tailscale)";
 const FILTERS: &str = "look for a firewall rule that matches the address, or for a filter on the LAN: \
                        a hypervisor's anti-spoofing, Wi-Fi or ARP inspection";
 
@@ -99,7 +101,8 @@ impl Failure<'_> {
     fn list_likely_causes(&self) -> String {
         let on_path = self.cause_on_path();
         if self.has_node_port_answered() {
-            return on_path.unwrap_or_else(|| FILTERS.to_owned());
+            let causes = on_path.unwrap_or_else(|| FILTERS.to_owned());
+            return if self.may_pass_a_node() { format!("{NODE_AS_GATEWAY}; otherwise {causes}") } else { causes };
         }
 
         let causes = match on_path {
@@ -231,6 +234,12 @@ impl Failure<'_> {
         }
         let mut sources = self.own.iter().filter(|own| is_on_link(&[**own], self.vip()));
         sources.any(|own| ranges.iter().any(|range| range.contains(&own.addr())))
+    }
+
+    /// True if a node on the way would drop the packets: kube-proxy handles the address on each node that they pass.
+    fn may_pass_a_node(&self) -> bool {
+        let service = self.snapshot.services.get(&self.attempt.target.service);
+        !self.is_on_link() && service.is_some_and(|service| service.traffic_policy == TrafficPolicy::Local)
     }
 
     fn has_node_port_answered(&self) -> bool {

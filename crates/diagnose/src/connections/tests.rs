@@ -24,10 +24,11 @@ fn site() -> (Snapshot, Installation) {
 #[test]
 fn each_tcp_port_is_a_target_and_the_first_targets_cover_all_eips_and_addresses() {
     let (site, ironlb) = site();
-    let (targets, without_tcp) = connection_targets(&site, &ironlb);
+    let (targets, untested) = connection_targets(&site, &ironlb);
     let addresses: Vec<String> = targets.iter().map(|target| target.address.to_string()).collect();
     assert_eq!(addresses.join(" "), "10.0.0.1:80 10.0.1.1:80 10.0.0.2:80 10.0.1.1:443 10.0.0.1:443 10.0.0.2:443");
-    assert_eq!((targets[0].node_port, without_tcp), ("192.0.2.1:30080".parse().ok(), 1));
+    assert_eq!(targets[0].node_port, "192.0.2.1:30080".parse().ok());
+    assert_eq!(untested, Untested { unannounced: 2, without_tcp: 1 });
 }
 
 #[test]
@@ -83,6 +84,13 @@ fn cause_fits_the_protocol_and_the_evidence() {
     with_gateway.eips.values_mut().for_each(|eip| Arc::make_mut(eip).gateways = vec![ip("192.0.2.254")]);
     let mut always = lan.clone();
     always.services.values_mut().for_each(|service| Arc::make_mut(service).is_always_announced = true);
+    let mut local = lan.clone();
+    local.services.values_mut().for_each(|one| Arc::make_mut(one).traffic_policy = ironlb_model::TrafficPolicy::Local);
+    let through_node = [attempt("10.0.0.1:80", SILENT, Some(Works))];
+    for (site, own, is_suspected) in [(&local, FAR, true), (&local, ON_LINK, false), (&lan, FAR, false)] {
+        let found = connection_findings(site, &through_node, &[own.parse().unwrap()]).remove(0);
+        assert_eq!(found.message.contains("VPN gateway"), is_suspected, "{found:?}");
+    }
     for (site, own, outcome, node_port, reason, cause) in [
         (&always, FAR, Refused, Refused, AddressUnreachable, "may have no ready pod"),
         // Each answer proves a route.
@@ -141,6 +149,21 @@ fn other_attempts_are_evidence() {
     ] {
         let attempts = [attempt("10.0.0.1:80", SILENT, Some(SILENT)), other];
         assert_eq!(connection_findings(&site().0, &attempts, &[])[0].reason, wanted, "{attempts:?}");
+    }
+}
+
+#[test]
+fn refused_port_is_a_warning_only_beside_a_working_port_of_its_service() {
+    use ironlb_model::Severity::{Error, Warning};
+    for (other, node_port, wanted) in [
+        (attempt("10.0.0.1:443", Works, None), Refused, Warning),
+        (attempt("10.0.0.1:443", Works, None), Works, Error),
+        (attempt("10.0.0.2:443", Works, None), Refused, Error),
+    ] {
+        let attempts = [attempt("10.0.0.1:80", Refused, Some(node_port)), other];
+        let severities: Vec<_> =
+            connection_findings(&site().0, &attempts, &[]).iter().map(|one| one.severity).collect();
+        assert_eq!(severities, [wanted], "{attempts:?}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ironlb_api::{Speaker, SpeakerStatus, SpeakerSummary};
-use ironlb_model::{Missing, NodeName, Part, PodState, Reason, ServiceDetails, ServiceId, SpeakerSet};
+use ironlb_model::{Missing, NodeName, ObjectRef, Part, PodState, Reason, ServiceDetails, ServiceId, SpeakerSet};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, Service};
 use k8s_openapi::api::events::v1::Event;
@@ -34,9 +34,9 @@ pub struct Details {
     pub pods: BTreeMap<String, Arc<PodState>>,
     /// The Services of type `LoadBalancer`.
     pub services: BTreeMap<ServiceId, Arc<ServiceDetails>>,
-    /// The last Event about a refused write, by Service. Empty if each Service has its address, or if the Events cannot
-    /// be read.
-    pub refusals: BTreeMap<ServiceId, String>,
+    /// The last Event about a failed write, by Service or Eip. Empty if each has its status, or if the Events cannot be
+    /// read.
+    pub refusals: BTreeMap<ObjectRef, String>,
 }
 
 /// Reads the details, and adds the BGP objects and the missing parts to the view.
@@ -54,7 +54,8 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     );
 
     let ClusterView { snapshot, missing } = view;
-    let lacks_status = snapshot.services.values().any(|one| snapshot.settings.serves(one) && !one.is_assigned());
+    let lacks_status = snapshot.services.values().any(|one| snapshot.settings.serves(one) && !one.is_assigned())
+        || snapshot.eips.values().any(|eip| eip.status.conditions.is_empty());
     let refusals = if lacks_status { refusals(client).await } else { BTreeMap::new() };
 
     let issues = &mut snapshot.issues;
@@ -83,17 +84,25 @@ async fn check_summaries(client: &Client) -> Result<(), WatchError> {
     answered(summaries.list_metadata(&ListParams::default().limit(1))).await.map(drop)
 }
 
-async fn refusals(client: &Client) -> BTreeMap<ServiceId, String> {
+async fn refusals(client: &Client) -> BTreeMap<ObjectRef, String> {
     // One page is enough, because a finding shows only a few messages.
     let refused = ListParams::default().fields(&format!("reason={}", Reason::StatusNotWritten)).limit(200);
     let mut events =
         answered(Api::<Event>::all(client.clone()).list(&refused)).await.map(|list| list.items).unwrap_or_default();
     events.sort_by_key(|event| event.metadata.creation_timestamp.clone());
 
-    // The namespace is that of the Event, so that a tenant cannot speak for the Services of others.
-    let of_service =
-        |event: Event| Some((ServiceId::new(&event.metadata.namespace?, &event.regarding?.name?), event.note?));
-    events.into_iter().filter_map(of_service).collect()
+    events.into_iter().filter_map(|event| Some((regarded_object(&event)?, event.note?))).collect()
+}
+
+/// The namespace is that of the Event, so that a tenant cannot speak for the objects of others.
+fn regarded_object(event: &Event) -> Option<ObjectRef> {
+    let (namespace, regarding) = (event.metadata.namespace.as_deref()?, event.regarding.as_ref()?);
+    let name = regarding.name.as_deref()?;
+    match regarding.kind.as_deref()? {
+        "Service" => Some(ObjectRef::Service(ServiceId::new(namespace, name))),
+        "Eip" if namespace == "default" => Some(ObjectRef::Eip(name.into())),
+        _ => None,
+    }
 }
 
 /// Reads only the statuses of the Speakers.

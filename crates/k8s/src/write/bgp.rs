@@ -33,6 +33,7 @@ fn of_peer(PeerNodes { count, established, listed }: &PeerNodes) -> BgpPeerStatu
     BgpPeerStatus {
         nodes_count: i64::try_from(*count).ok(),
         established_count: i64::try_from(*established).ok(),
+        established: Some(format!("{established}/{count}")),
         nodes_peer_status: Some(listed.iter().map(|(node, session)| (node.to_string(), peer_entry(session))).collect()),
         conditions: None,
     }

@@ -290,6 +290,8 @@ impl Speaker {
 
         self.advance_ring_exit();
         if bgp == Closing::Done && self.lans.is_empty() && self.keeps_tables_until().is_none() {
+            // For the last report.
+            self.decide();
             self.exit();
         }
     }

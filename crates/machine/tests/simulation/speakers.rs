@@ -341,6 +341,18 @@ fn the_last_speaker_ends_after_two_seconds_even_if_it_cannot_send() {
 }
 
 #[test]
+fn a_speaker_reports_once_more_after_its_sessions_have_ended() {
+    let mut without_lan = site(1, 0);
+    without_lan.eips.clear();
+    let mut lan = Lan::new(1, Timing::default(), &without_lan);
+    lan.run(Duration::from_secs(3), |_| {});
+    lan.speakers[0].handle_input(lan.now, Input::Terminate);
+    lan.run(Duration::from_millis(10), |_| {});
+    let speaker = &lan.speakers[0];
+    assert!(speaker.has_exited && speaker.decision.as_ref().is_some_and(|last| !last.runs_bgp));
+}
+
+#[test]
 fn a_speaker_that_ends_claims_no_vip_of_a_new_eip() {
     let mut without_eips = site(1, 0);
     without_eips.eips.clear();

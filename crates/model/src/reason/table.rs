@@ -98,9 +98,9 @@ reasons! {
              assign addresses to them.",
             "Follow the message so that only one load balancer serves each Service.",
             "other-load-balancers.md";
-        StatusNotWritten: Error, "The controller has not written the status of the object.",
-            "Wait a few seconds. If the message names an admission policy or a webhook, configure it to allow the \
-             write. Otherwise check the object's Events and the leader's logs.";
+        StatusNotWritten: Error, "ironlb has not written the status of the object.",
+            "If the message names an admission policy or a webhook, start the webhook or let it allow the write. \
+             Otherwise wait half a minute, and then check the logs of the leading controller.";
         WritesReverted: Error, "Another controller keeps reverting what ironlb writes, so ironlb is backing off.",
             "Stop that controller, or configure it to ignore the status and ironlb's label and annotation. Restart \
              ironlb's controller to reset the backoff.",
@@ -132,6 +132,9 @@ reasons! {
         ApiServerUnreachable: Error, "A speaker cannot reach the API server, so it serves its addresses from cached \
              objects.",
             "Restore the connection from the node to the API server. Check its firewall, its routes and the switch.";
+        ClockSkew: Warning, "The clock of a node differs from that of the API server. ironlb works, but the times in \
+             its conditions and logs are wrong.",
+            "Start a time service on the node, such as chrony or systemd-timesyncd.";
         DuplicateNodeAddress: Error, "Several nodes have the same InternalIP, so they cannot reach each other and have \
              the same BGP router ID.",
             "Give each kubelet the address of its own node with `--node-ip`. Virtual machines behind NAT often share \
@@ -229,9 +232,8 @@ reasons! {
              `speaker.passwordSecrets`.",
             "bgp.md#passwords";
         BgpSessionDown: Error, "A BGP session is not established.",
-            "Check that the router is up and lists each node as a neighbor, that both sides have the same password, \
-             and that no firewall drops TCP port 179. A router in another subnet needs `spec.ebgpMultihop` in the \
-             BgpPeer. A router with TTL security (GTSM) needs `spec.ttlSecurity`.",
+            "Look for the error of the message in the router's log. `ironlb doctor` prints the fix for each usual \
+             error.",
             "troubleshooting.md#bgp-has-no-session-or-no-route";
         BgpSessionFlapping: Warning, "A BGP session went down in the last ten minutes, and is up again.",
             "`ironlb bgp` shows how often. If it keeps happening, check the link, the router's logs and load, and the \

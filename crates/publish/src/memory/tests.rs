@@ -128,6 +128,21 @@ fn refused_write_is_retried_with_back_off_and_one_event() {
 }
 
 #[test]
+fn write_that_keeps_failing_is_reported_with_the_message_of_the_server() {
+    let mut cluster = TestCluster::new();
+    let mut reported = Vec::new();
+    for at in (0..6).map(|attempt| attempt * 100_000) {
+        let id = cluster.patch(at).expect("due");
+        let failed = WriteOutcome::Unknown { message: "failed calling webhook (500)".to_owned() };
+        reported.push(cluster.memory.on_written(id, failed, Timestamp::from_millis(at)));
+        cluster.memory.on_relisted(Timestamp::from_millis(at + 50_000));
+        let events = cluster.memory.take_events();
+        assert_eq!(events.iter().any(|event| event.message.contains("webhook")), at == 200_000, "{events:?}");
+    }
+    assert_eq!(reported, [false, false, true, false, false, false]);
+}
+
+#[test]
 fn write_after_a_conflict_waits_only_for_the_new_version() {
     let mut cluster = TestCluster::new();
     let id = cluster.patch(0).expect("an address");

@@ -113,7 +113,7 @@ fn peer_without_possible_session_shows_the_reason() {
     refuse(&mut site, "n1", "DuplicateNeighbor");
     assert_eq!(shown(&site).1, "BgpSessionDown", "only one of two nodes reports the reason");
     refuse(&mut site, "n2", "DuplicateNeighbor");
-    let message = "established on 0 of 2 nodes (n1: other has it; n2: other has it)";
+    let message = "established on 0 of 2 nodes (n1, n2: other has it)";
     assert_eq!(shown(&site), said(ConditionStatus::False, "DuplicateNeighbor", message));
     refuse(&mut site, "n1", "no reason");
     refuse(&mut site, "n2", "no reason");

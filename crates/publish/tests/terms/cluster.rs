@@ -280,7 +280,9 @@ impl Cluster {
                     leader.requests.push(Request { id: planned.id, patch, made, outcome: None });
                 }
                 // This test ignores Events. The Eip's status is no input after ironlb has written to it.
-                _ => leader.memory.on_written(planned.id, not_sent(), now),
+                _ => {
+                    leader.memory.on_written(planned.id, not_sent(), now);
+                }
             }
         }
         has_decided

@@ -12,7 +12,7 @@ use std::time::Duration;
 use ironlb_announce::BgpPlan;
 use ironlb_api::{SpeakerBfd, SpeakerBgp, SpeakerListener, SpeakerSession, SpeakerSessionFamily};
 use ironlb_bgp::{Listening, SessionStatus, Status, bfd};
-use ironlb_bgp_proto::codec::iana::{error, open};
+use ironlb_bgp_proto::codec::iana::{cease, error, open};
 use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_k8s::time::api_time;
 use ironlb_model::{Asn, BgpReport, IpFamily, Peering, Reason, RouterIdentity, SessionError, Timestamp, WallTime};
@@ -142,10 +142,12 @@ impl BgpFacts {
             return Some(if *error == Unmet::Exited { SessionError::SpeakerExited } else { SessionError::Other });
         }
         let status = self.status.sessions.get(peer)?;
-        if status.trouble.is_some() && status.state != State::Established {
-            return Some(if status.is_refused { SessionError::ConnectionRefused } else { SessionError::Other });
-        }
-        status.last_down.as_ref().map(kind_of_end)
+        let last_end = status.last_down.as_ref().map(kind_of_end);
+        let has_trouble = status.trouble.is_some() && status.state != State::Established;
+        // For minutes after a rejected OPEN, BIRD closes each connection.
+        let follows_rejection = status.trouble_kind == SessionError::ConnectionClosed
+            && matches!(last_end, Some(SessionError::BadPeerAs | SessionError::BadLocalAs | SessionError::BadRouterId));
+        if has_trouble && !follows_rejection { Some(status.trouble_kind) } else { last_end }
     }
 
     /// `boot_time` is the time from 1970 to the start of the node's clock.
@@ -226,11 +228,17 @@ fn with_driver_status(idle: SpeakerSession, status: &SessionStatus, boot_time: D
 
 /// The NOTIFICATION of either side says what was wrong (RFC 4271 section 6).
 fn kind_of_end(down: &Down) -> SessionError {
-    if matches!(down.reason, DownReason::HoldTimerExpired | DownReason::SendHoldTimerExpired) {
-        return SessionError::HoldTimerExpired;
+    match down.reason {
+        DownReason::HoldTimerExpired | DownReason::SendHoldTimerExpired => return SessionError::HoldTimerExpired,
+        DownReason::ConnectionClosed => return SessionError::ConnectionClosed,
+        DownReason::BfdDown => return SessionError::BfdDown,
+        _ => {}
     }
     match down.notification().map(|notification| (notification.code, notification.subcode)) {
-        Some((error::OPEN, open::BAD_PEER_AS)) => SessionError::BadPeerAs,
+        Some((error::OPEN, open::BAD_PEER_AS)) if down.sent.is_some() => SessionError::BadPeerAs,
+        Some((error::OPEN, open::BAD_PEER_AS)) => SessionError::BadLocalAs,
+        Some((error::CEASE, cease::CONNECTION_REJECTED)) => SessionError::ConnectionClosed,
+        Some((error::CEASE, cease::BFD_DOWN)) => SessionError::BfdDown,
         Some((error::OPEN, open::BAD_IDENTIFIER)) => SessionError::BadRouterId,
         Some((error::HOLD_TIMER | error::SEND_HOLD_TIMER, _)) => SessionError::HoldTimerExpired,
         _ => SessionError::Other,

@@ -191,7 +191,7 @@ fn failed_attempts_keep_the_end_of_the_last_session() {
         session.last_end_at = at(5);
         session.last_down = down(DownReason::ConnectFailed, None, false);
         session.last_down_at = at(9);
-        session.is_refused = true;
+        session.trouble_kind = ironlb_model::SessionError::ConnectionRefused;
         session.trouble = Some("connection refused".to_owned());
     });
     let sessions = facts.speaker(&BgpReport::default(), Duration::ZERO).sessions.expect("a list");
@@ -200,6 +200,26 @@ fn failed_attempts_keep_the_end_of_the_last_session() {
     assert_eq!(session.last_end.as_deref(), Some("BFD is down; sent to the router: Cease/BFD Down"));
     assert_ne!(session.last_end_time, session.last_error_time);
     assert_eq!(session.last_error_code.as_deref(), Some("ConnectionRefused"));
+}
+
+#[test]
+fn error_code_says_which_side_rejects_the_as_number() {
+    let bad_as = || Notification::new(2, 2, Vec::new());
+    // Only the NOTIFICATION counts.
+    let refused = DownReason::Reset(String::new());
+    for (reason, sent, want) in
+        [(refused, Some(bad_as()), "BadPeerAs"), (DownReason::NotificationReceived(bad_as()), None, "BadLocalAs")]
+    {
+        let facts = facts(&with_peers(&[("leaf", peering())]), |session| {
+            session.last_down =
+                Some(Down { reason: reason.clone(), sent: sent.clone(), was_up: false, retry_at: None });
+            // The router backs off after the error.
+            session.trouble = Some("closed".to_owned());
+            session.trouble_kind = ironlb_model::SessionError::ConnectionClosed;
+        });
+        let sessions = facts.speaker(&BgpReport::default(), Duration::ZERO).sessions.expect("a list");
+        assert_eq!(sessions[0].last_error_code.as_deref(), Some(want));
+    }
 }
 
 #[test]
@@ -237,7 +257,7 @@ fn last_error_has_the_notification_of_either_side() {
         [&sessions[0].last_error_code, &sessions[0].last_error].map(|text| text.clone().expect("an error")).join(": ")
     };
     let theirs = DownReason::NotificationReceived(Notification::new(2, 2, Vec::new()));
-    assert_eq!(error(theirs, None), "BadPeerAs: the peer sent OPEN Message Error/Bad Peer AS");
+    assert_eq!(error(theirs, None), "BadLocalAs: the peer sent OPEN Message Error/Bad Peer AS");
     assert_eq!(
         error(DownReason::HoldTimerExpired, Some(Notification::new(4, 0, Vec::new()))),
         "HoldTimerExpired: hold timer expired; sent to the router: Hold Timer Expired"

@@ -38,6 +38,12 @@ async fn sessions(console: &mut Console, ns: &TestNamespace<'_>) -> Result<()> {
         console.waiting("BGP and BFD sessions of all nodes with both", fabric::start(ns, Protection::BFD)).await;
     up?;
     console.fact(&format!("all sessions were established after {:.1} s", took.as_secs_f64()));
+    // The controller writes the statuses a few seconds later.
+    let all = format!("--for=jsonpath={{.status.established}}={0}/{0}", cluster.site.nodes().len());
+    wait_for(PATIENCE, "the BgpPeers to show their sessions", || async {
+        cluster.site.kubectl(&["wait", "bgppeers", "--all", &all, "--timeout=0"]).await.map(Some)
+    })
+    .await?;
     kubectl(console, cluster, &["get", "bgpconfs,bgppeers"]).await?;
     let router = cluster.site.router(1);
     for question in ["show bgp ipv4 summary", "show bfd peers brief"] {
