@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Asn, Condition, LocalBgpConfig, NodeName, Peering, ResourceVersion, RouterIdentity, WallTime};
+use crate::{Asn, Condition, LocalBgpConfig, NodeName, Peering, Reason, ResourceVersion, RouterIdentity, WallTime};
 
 /// A BgpConf. ironlb uses only the one named `default`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -156,7 +156,7 @@ impl SessionError {
             Self::Timeout => "Timeout",
             Self::BadPeerAs => "BadPeerAs",
             Self::BadLocalAs => "BadLocalAs",
-            Self::BfdDown => "BfdDown",
+            Self::BfdDown => Reason::BfdDown.name(),
             Self::BadRouterId => "BadRouterId",
             Self::HoldTimerExpired => "HoldTimerExpired",
             Self::Other => "Other",

@@ -42,6 +42,16 @@ pub(crate) enum Target {
 }
 
 impl Target {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Speaker => "Speaker",
+            Self::Summary => "SpeakerSummary",
+            Self::Claims => CLAIMS,
+            Self::Keys => KEYS,
+            Self::Snapshot => SNAPSHOT,
+        }
+    }
+
     fn pace(&self) -> Pace<Content> {
         match self {
             // Chosen: 100 speakers write at most 50 times a second. The sessions count a new route within the delay.
@@ -119,7 +129,11 @@ impl History {
         if let Some(message) = message
             && self.problem.as_ref().is_none_or(|(known, _)| *known != message)
         {
-            warn!(what = ?target, { fields::ERROR } = message, "cannot write this node's state; trying again later");
+            warn!(
+                { fields::OBJECT } = target.name(),
+                { fields::ERROR } = message,
+                "cannot write this node's state; trying again later"
+            );
             self.problem = Some((message, clock::wall_time()));
         }
         self.pace.end(Err(self.backoff.failed() + extra_wait), clock::now());

@@ -58,11 +58,12 @@ async fn bgp_peer_columns(server: &Server, report: &mut Report) -> anyhow::Resul
         for (field_name, spec) in &field_names {
             done(server.apply(&of, &of.object("shown", spec)).await?)?;
             let conditions = [condition("Ready", "True"), condition("Established", "False")];
-            done(server.merge_status(&of, "shown", &json!({"status": {"conditions": conditions}})).await?)?;
+            let status = json!({"status": {"conditions": conditions, "established": "2/3"}});
+            done(server.merge_status(&of, "shown", &status).await?)?;
             let table = done(server.table(&of).await?)?;
             let columns = ["address", "as", "ready", "established", "age"];
             // The AS is a string, because the column also shows `dynamicAs`.
-            let cells = json!(["shown", "192.0.2.1", "64513", "True", "False"]);
+            let cells = json!(["shown", "192.0.2.1", "64513", "True", "2/3"]);
             check_table(report, &format!("BgpPeer {version}, {field_name}"), &table, &columns, &cells);
             server.delete(&of, "shown").await?;
         }
