@@ -463,7 +463,8 @@ impl<'a> EipRules<'a> {
             self.eip.routes.allows(peer) && families.contains(&IpFamily::of(vip))
         };
         let with_session = NodeSet::of(&candidates.nodes, |one| {
-            snapshot.speakers.get(one.name).is_some_and(|report| report.bgp.established.iter().any(carries_vip))
+            let report = snapshot.speakers.get(one.name).filter(|report| report.shows_usable_sessions());
+            report.is_some_and(|report| report.bgp.established.iter().any(carries_vip))
         });
         self.selected.overlap(&with_session).unwrap_or_else(|| self.selected.clone())
     }

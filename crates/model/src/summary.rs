@@ -57,6 +57,14 @@ pub struct BgpSummary {
 }
 
 impl SpeakerSummary {
+    /// True if other nodes may rely on the sessions in `bgp.established`.
+    ///
+    /// Hellos make a node a candidate, but only a current report shows its sessions. A booting node may not use them.
+    #[must_use]
+    pub fn shows_usable_sessions(&self) -> bool {
+        self.ready && !self.bgp.booting
+    }
+
     /// True if this interface of the node is on a LAN: it is up, or the speaker keeps it for hellos until its carrier
     /// is back.
     #[must_use]

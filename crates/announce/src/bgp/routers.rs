@@ -38,9 +38,7 @@ impl<'a> Routers<'a> {
     ) -> Self {
         let mut others = Vec::new();
         for (n, candidate) in candidates.nodes.iter().enumerate().filter(|(n, _)| Some(*n) != candidates.own) {
-            // Hellos make a node a candidate, but only a current report shows its sessions. A booting node may not use
-            // them.
-            let report = snapshot.speakers.get(candidate.name).filter(|report| report.ready && !report.bgp.booting);
+            let report = snapshot.speakers.get(candidate.name).filter(|report| report.shows_usable_sessions());
             let Some(report) = report else { continue };
 
             for (peer, families) in &report.bgp.established {

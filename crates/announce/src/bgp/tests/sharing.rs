@@ -14,6 +14,10 @@ fn only_nodes_that_serve_all_services_advertise_while_one_has_a_session() {
     let route = &decide_for(&site, &view(2, 4), &mut Memory::default(), at(100)).bgp.vips[&vip(0)];
     assert!(route.is_local, "it enters no aggregate");
 
+    let mut expired = site.clone();
+    Arc::make_mut(expired.speakers.get_mut(&node_name(2)).unwrap()).ready = false;
+    assert_eq!(advertisers(&expired, 4), [0, 1, 2].into(), "node 2 sends hellos, but may have lost its router");
+
     establish(&mut site, 2, &[]);
     assert_eq!((advertisers(&site, 4), unserved(&site)), ([0, 1, 2].into(), vec!["n/c".to_owned()]));
 }
