@@ -36,8 +36,8 @@ help: ## list all commands
 
 # --- prerequisites ---------------------------------------------------------------------------------------------------
 
-.PHONY: root machine prerequisites prerequisites-build prerequisites-image prerequisites-lab prerequisites-fuzz
-prerequisites: root prerequisites-build prerequisites-lab ## install missing Debian packages and Rust
+.PHONY: root platform machine prerequisites prerequisites-build prerequisites-image prerequisites-lab prerequisites-fuzz
+prerequisites: root platform prerequisites-build prerequisites-lab ## install missing Debian packages and Rust
 prerequisites-build:
 	@scripts/prerequisites.sh build
 prerequisites-image:
@@ -46,6 +46,8 @@ prerequisites-lab: root
 	@scripts/prerequisites.sh lab
 prerequisites-fuzz:
 	@scripts/prerequisites.sh fuzz
+platform:
+	@scripts/prerequisites.sh site
 machine: prerequisites
 	@scripts/machine.sh dev
 root:
@@ -220,7 +222,7 @@ endif
 # --- demo -----------------------------------------------------------------------------------------------------------------
 
 .PHONY: demo prerequisites-demo demo-down
-demo: root prerequisites-demo lab-bin ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it
+demo: root platform prerequisites-demo lab-bin ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it
 	@$(PART) 'build ironlb and the demo' scripts/images.sh demo $(CACHE)/demo ironlb backend pause demo
 	@IRONLB_IMAGES=$(CACHE)/demo scripts/with-lab.sh $(CACHE)/demo/demo
 

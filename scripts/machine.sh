@@ -24,11 +24,18 @@ needs 'namespaces of its own. Use a machine or a virtual machine, not a chroot o
 ((status == 0)) || exit 1
 
 needs 'control groups that root can write. Mount them on /sys/fs/cgroup.' 'grep -qE " cgroup2? rw" /proc/mounts'
+# With version 2, a group with processes cannot pass its controllers on. Only the machine's top group is exempt, and it has no cgroup.type.
+if [[ -e /sys/fs/cgroup/cgroup.type ]] && grep -q . /sys/fs/cgroup/cgroup.procs; then
+    lacks 'the top control group of version 2, but this is a container. Use a machine or a virtual machine.'
+fi
 needs 'the kernel module overlay.' 'cd /run; mkdir upper work; mount -t overlay -o lowerdir=/var/lib,upperdir=upper,workdir=work none /var/lib'
 needs 'the kernel modules bridge and veth.' 'ip link add br0 type bridge; ip link add type veth'
 needs 'IPv6 in the kernel. Boot without ipv6.disable=1.' 'ip address add fd00::1/64 dev lo'
 needs 'nftables with NAT in the kernel.' \
     'nft "add table ip t; add chain ip t c { type nat hook postrouting priority 0; }; add rule ip t c ct state new masquerade"'
+needs 'the kernel modules nft_numgen, nft_fib_ipv4, nft_reject and nft_dup_ipv4, for kube-proxy and connection draining.' \
+    'nft "add table ip t; add chain ip t c { type filter hook input priority 0; }; add rule ip t c numgen random mod 2 0 fib daddr type local reject;
+        add rule ip t c dup to 192.0.2.1"'
 
 # The demo's site alone uses 0.9 GB, and its files are in memory too (tests/lab/README.md).
 memory_mb=$(awk '/^(MemTotal|SwapTotal):/ { sum += $2 } END { print int(sum / 1024) }' /proc/meminfo)

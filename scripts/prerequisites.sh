@@ -7,6 +7,7 @@
 #   unpack what scripts/programs.sh needs
 #   pip    pip, with which scripts/programs.sh gets a conda client
 #   go     any Go, with which scripts/go.sh downloads modules and a newer Go
+#   site   installs nothing, and refuses a distribution or an architecture on which no site can run
 #   demo   all that `make demo` needs, and no more
 #   lab    network tools and routing daemons for a site with a real Kubernetes, and for its tests
 #   fuzz   a C++ compiler
@@ -55,6 +56,7 @@ services=(containerd frr bird gobgpd openbgpd prometheus)
 # Those of them that did not exist before this script ran.
 ours=()
 policy=/usr/sbin/policy-rc.d
+other_ways='use a virtual machine with Debian for amd64, or try ironlb on kind (docs/kind.md)'
 
 # The Rust version that the workspace needs.
 rust_wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
@@ -254,6 +256,12 @@ unpack)
     ;;
 pip)
     debian_packages "${pip_needs[@]}"
+    ;;
+site)
+    # The lab uses Debian's paths, such as /usr/lib/frr.
+    grep -qsE '^ID(_LIKE)?=.*(debian|ubuntu)' /etc/os-release || fail 'the lab needs Debian or Ubuntu' "$other_ways"
+    # The default version of Kubernetes is a download for amd64. scripts/programs.sh judges the other versions.
+    [[ $(uname -m) == x86_64 || -n ${KUBERNETES:-} ]] || fail "the lab needs amd64, and this machine is $(uname -m)" "$other_ways"
     ;;
 demo)
     demo_needs=("${build_needs[@]}" "${image_needs[@]}" "${unpack_needs[@]}" "${site_needs[@]}")

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{PipeReader, Read, pipe};
 use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread;
 
@@ -79,7 +80,17 @@ pub(super) fn start_detached() -> Result<Sandbox> {
 
 /// Loads kernel modules that the kernel does not load by itself. A missing module is no error.
 fn load_modules() {
+    let settings = Path::new("/proc/sys/net/bridge");
+    let was_loaded = settings.exists();
     let _ = Command::new("modprobe").args(["-qa", "br_netfilter", "overlay"]).stderr(Stdio::null()).status();
+    if was_loaded {
+        return;
+    }
+    // `br_netfilter` sends the bridged frames of this machine through its FORWARD chain. With a policy of DROP (Docker,
+    // ufw), that cuts off virtual machines. The nodes have their own settings, in their network namespaces.
+    for tables in ["iptables", "ip6tables", "arptables"] {
+        let _ = fs::write(settings.join(format!("bridge-nf-call-{tables}")), "0");
+    }
 }
 
 fn this_command(role: &str) -> Result<Command> {
