@@ -1,4 +1,4 @@
-# CONTRIBUTING.md lists the versions that are updated by hand.
+# MAINTAINING.md lists the versions that are updated by hand.
 version: 2
 updates:
   - package-ecosystem: cargo

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# release.sh check|pack|publish: the steps of a release. CONTRIBUTING.md says how to make one.
+# release.sh check|pack|publish: the steps of a release. MAINTAINING.md says how to make one.
 #
 #   check    fails unless the checkout is exactly the tag of its version, and CHANGELOG.md has this version
 #   pack     writes the files of the release to DIST, from the files of `make image` and of macos-plugin.sh
@@ -82,8 +82,7 @@ pack() {
         cp "${macos_files[@]/#/image/}" "$dist/"
         files+=("${macos_files[@]}")
     else
-        # A trial on Linux needs no Mac.
-        echo 'release: image/ has no plugin for macOS (scripts/macos-plugin.sh), so these files cannot be published' >&2
+        echo 'release: image/ has no plugin for macOS (scripts/macos-plugin.sh), so the release has none' >&2
     fi
     notes >"$dist/NOTES.md"
     (cd "$dist" && sha256sum "${files[@]}" | tee SHA256SUMS)
@@ -96,8 +95,9 @@ publish() {
     local ours published pushed
     PATH=$(scripts/programs.sh helm cosign):$PATH
     (cd "$dist" && sha256sum --check --quiet SHA256SUMS)
-    grep -qF "${macos_files[0]}" "$dist/SHA256SUMS" || fail 'the plugin for macOS is missing: put the files of scripts/macos-plugin.sh into image/, and run make release'
-    files+=("${macos_files[@]}")
+    if grep -qF "${macos_files[0]}" "$dist/SHA256SUMS"; then
+        files+=("${macos_files[@]}")
+    fi
 
     # One login for skopeo, Helm and cosign. It ends with this script.
     export DOCKER_CONFIG=$work REGISTRY_AUTH_FILE=$work/config.json HELM_REGISTRY_CONFIG=$work/config.json

@@ -1,4 +1,4 @@
-# Publishes image, chart, manifest and kubectl plugin under the name of this repository. CONTRIBUTING.md has the steps.
+# Publishes image, chart, manifest and kubectl plugin under the name of this repository. MAINTAINING.md has the steps.
 name: Release
 
 on:
@@ -11,8 +11,21 @@ concurrency:
   group: release-${{ github.ref }}
 
 jobs:
+  version:
+    name: Version
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make release-check
+
   ci:
     name: CI
+    needs: version
     uses: ./.github/workflows/ci.yaml
     permissions:
       contents: read
@@ -20,6 +33,9 @@ jobs:
   # The build scripts of dependencies run in the next two jobs, so these can neither publish nor sign.
   macos:
     name: Plugin for macOS
+    needs: version
+    # The release then has no plugin for macOS.
+    continue-on-error: true
     runs-on: macos-15
     timeout-minutes: 90
     permissions:
@@ -55,8 +71,10 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: make release-check toolchain
+      - run: make toolchain
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        # Without an id, this action would download all artifacts of the run.
+        if: needs.macos.outputs.artifact
         with:
           artifact-ids: ${{ needs.macos.outputs.artifact }}
           path: image

@@ -11,8 +11,17 @@ use serde_json::Value;
 use crate::Cli;
 
 /// The files that users and developers read: pages, manifests, the chart, and the messages and comments of the code.
-const PLACES: [&str; 8] =
-    ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "ARCHITECTURE.md", "docs", "examples", "charts", "crates"];
+const PLACES: [&str; 9] = [
+    "README.md",
+    "CONTRIBUTING.md",
+    "MAINTAINING.md",
+    "CHANGELOG.md",
+    "ARCHITECTURE.md",
+    "docs",
+    "examples",
+    "charts",
+    "crates",
+];
 
 /// Other programs in our pages: their flags and fields are not ours.
 const OTHER_PROGRAMS: [&str; 17] = [
