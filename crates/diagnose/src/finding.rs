@@ -97,6 +97,11 @@ pub struct Installation {
 }
 
 impl Installation {
+    /// Why the status of an object was not written. Empty if that is not known.
+    pub(crate) fn refusal_of(&self, object: &ObjectRef) -> &str {
+        self.refusals.get(object).map_or("", String::as_str)
+    }
+
     /// True if all these parts could be read.
     #[must_use]
     pub fn has(&self, parts: &[Part]) -> bool {

@@ -350,7 +350,7 @@ impl Memory {
         is_due
     }
 
-    /// Sends an Event if the write is that of an Eip, or of a Service which ironlb serves.
+    /// Sends an Event if the write is that of a status. A Service gets none unless ironlb serves it.
     fn warn_owner(&mut self, object: &ObjectRef, write: &Write, reason: Reason, message: String) {
         let Some(uid) = write.uid.clone() else { return };
         self.events.push(Event {

@@ -245,7 +245,7 @@ impl DueWrites<'_> {
                 conditions: replacement(&conf.conditions, &conf.condition_times, &wanted),
                 nodes: ShownNodes::Conf(nodes),
             };
-            self.add_bgp_write(patch, is_due, conf.has_openelb_finalizer);
+            self.add_bgp_write(patch, &conf.uid, is_due, conf.has_openelb_finalizer);
         }
     }
 
@@ -262,7 +262,7 @@ impl DueWrites<'_> {
                 conditions: replacement(&peer.conditions, &peer.condition_times, &wanted),
                 nodes: ShownNodes::Peer(nodes),
             };
-            self.add_bgp_write(patch, is_due, peer.has_openelb_finalizer);
+            self.add_bgp_write(patch, &peer.uid, is_due, peer.has_openelb_finalizer);
         }
     }
 
@@ -276,11 +276,16 @@ impl DueWrites<'_> {
     }
 
     /// Adds at most one write. The next one is due when the snapshot shows this one.
-    fn add_bgp_write(&mut self, patch: ObjectPatch, is_due: bool, has_finalizer: bool) {
+    fn add_bgp_write(&mut self, patch: ObjectPatch, uid: &str, is_due: bool, has_finalizer: bool) {
         let object = patch.object.clone();
         let version = patch.version;
         if is_due && self.admit_or_defer_status(&object) {
-            self.add_if_due(version, Action::PatchObject(patch));
+            let action = Action::PatchObject(patch);
+            let aim = aim_of_action(&action);
+            if self.admit_or_defer(&object, || aim) {
+                self.memory.delay_status(&object, self.now + BGP_STATUS_INTERVAL);
+                self.add(Write { uid: Some(uid.to_owned()), ..Write::new(version, aim) }, action);
+            }
         } else if has_finalizer && self.removes_finalizers() {
             self.add_if_due(version, Action::RemoveFinalizer { object, version });
         }
@@ -290,14 +295,9 @@ impl DueWrites<'_> {
     fn add_if_due(&mut self, version: ResourceVersion, action: Action) {
         let object = action.object();
         let aim = aim_of_action(&action);
-        if !self.admit_or_defer(&object, || aim) {
-            return;
+        if self.admit_or_defer(&object, || aim) {
+            self.add(Write::new(version, aim), action);
         }
-
-        if matches!(action, Action::PatchObject(_)) {
-            self.memory.delay_status(&object, self.now + BGP_STATUS_INTERVAL);
-        }
-        self.add(Write::new(version, aim), action);
     }
 
     /// Forgets failures that no longer matter, queues Events, and schedules a round for the first wait that ends.

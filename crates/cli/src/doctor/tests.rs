@@ -290,7 +290,16 @@ fn node_that_is_off_is_an_error_only_if_the_others_cannot_fail_over() {
         let pod = PodState { is_speaker: true, node: Some("n3".into()), trouble, ..PodState::default() };
         facts.installation.pods.insert("speaker-n3".to_owned(), Arc::new(pod));
         assert_eq!(names(&facts), want, "{patch}");
+
+        let standby = PodState { node: Some("n3".into()), trouble: Some("NodeLost".to_owned()), ..PodState::default() };
+        facts.installation.pods.insert("controller-n3".to_owned(), Arc::new(standby));
+        let controller = facts.installation.controller.as_mut().unwrap();
+        (controller.wanted, controller.ready) = (2, 1);
+        assert_eq!(names(&facts), want, "with the standby controller: {patch}");
     }
+
+    let without_conf = json!({"Node n1": dead, "BgpConf default": null, "Eip routed": null, "Service far": null});
+    assert!(names(&facts(&without_conf)).contains("Error BgpNotConfigured"));
 }
 
 #[test]
@@ -570,6 +579,10 @@ fn cause_is_named_if_the_objects_have_it() {
     );
     assert_eq!(names(&refused), "Error StatusNotWritten");
     assert!(text(&refused).contains("policy freeze denied it; meanwhile no other Service gets 192.0.2.100"));
+
+    let mut refused = facts(&with_conditions("BgpPeer leaf", &[]));
+    refused.installation.refusals.insert(ironlb_model::ObjectRef::BgpPeer("leaf".to_owned()), "webhook".to_owned());
+    assert!(text(&refused).contains("BgpPeer leaf: webhook"));
 
     let expired = json!({"status": {"ready": false, "expiredTime": "2026-01-02T03:04:05Z"}});
     assert!(text(&facts(&json!({"Speaker n1": expired}))).contains("still receive its hellos"));

@@ -3,7 +3,7 @@
 use ironlb_model::well_known::condition::ESTABLISHED;
 use ironlb_model::{Distance, Neighbor, ObjectRef, Part, Peering, Reason, SessionError, Snapshot, SpeakerReport};
 
-use crate::bgp::{check_identity, peer_conditions};
+use crate::bgp::{NO_CONF, check_identity, is_bgp_configured, peer_conditions};
 use crate::finding::{Findings, Installation, SessionDetails};
 
 /// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile
@@ -44,16 +44,16 @@ fn fix_for(error: SessionError) -> &'static str {
 }
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
-    check_confs(snapshot, found);
+    check_confs(snapshot, ironlb, found);
     check_peers(snapshot, ironlb, found);
     check_speakers(snapshot, ironlb, found);
 }
 
-fn check_confs(snapshot: &Snapshot, found: &mut Findings) {
+fn check_confs(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for conf in snapshot.bgp_confs.values() {
         let object = ObjectRef::BgpConf(conf.name.clone());
         if conf.local_config.is_some() && conf.conditions.is_empty() {
-            found.add(Reason::StatusNotWritten, &object, "");
+            found.add(Reason::StatusNotWritten, &object, ironlb.refusal_of(&object));
         }
         if let Some(own) = &conf.local_config
             && let Err((reason, message)) = check_identity(snapshot, own)
@@ -79,12 +79,14 @@ fn check_peers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings)
         if peering.admin_down {
             found.add(Reason::BgpPeerDisabled, object, "");
         } else if peer.conditions.is_empty() {
-            found.add(Reason::StatusNotWritten, object, "");
+            found.add(Reason::StatusNotWritten, &object, ironlb.refusal_of(&object));
+        } else if ironlb.has(&[Part::BgpConfs]) && !is_bgp_configured(snapshot) {
+            found.add(Reason::BgpNotConfigured, object, NO_CONF);
         } else if ironlb.has(&[Part::Speakers, Part::Nodes, Part::BgpConfs]) {
             // Each session that is down has a finding of its own.
             let conditions = peer_conditions(snapshot, peer);
-            let untried = |reason: &str| [Reason::NoBgpPeer, Reason::BgpNotConfigured].contains(&Reason::named(reason));
-            for condition in conditions.iter().filter(|one| one.kind == ESTABLISHED && untried(&one.reason)) {
+            for condition in conditions.iter().filter(|one| one.kind == ESTABLISHED && one.reason == Reason::NoBgpPeer)
+            {
                 found.add_condition(&object, condition);
             }
         }

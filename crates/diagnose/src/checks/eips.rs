@@ -25,8 +25,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         let eip = projection.eip;
         // While OpenELB runs, the controller only observes.
         if eip.status.conditions.is_empty() && snapshot.openelb.is_empty() {
-            let refusal = ironlb.refusals.get(&ObjectRef::Eip(eip.name.clone()));
-            found.add(Reason::StatusNotWritten, object(eip), refusal.map_or("", String::as_str));
+            found.add(Reason::StatusNotWritten, object(eip), ironlb.refusal_of(&ObjectRef::Eip(eip.name.clone())));
         }
         add_conditions(&projection, found);
 

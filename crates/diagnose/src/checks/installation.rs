@@ -1,6 +1,6 @@
 //! Checks of the controller, the pods, other load balancers, and the fields of all objects.
 
-use ironlb_model::{Controller, NamespaceName, ObjectRef, Part, Reason, Snapshot};
+use ironlb_model::{Controller, NamespaceName, Node, ObjectRef, Part, Reason, Snapshot};
 
 use super::nodes::is_shutting_down;
 use crate::finding::{Findings, Installation};
@@ -30,7 +30,7 @@ fn check_pods(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) 
             Some(node) => {
                 snapshot.nodes.get(node).is_some_and(|node| !snapshot.is_alive(node) || is_shutting_down(node))
             }
-            None => !pod.is_speaker && has_lost_controllers_to_shutdowns(snapshot, ironlb),
+            None => !pod.is_speaker && has_lost_controllers_with_nodes(snapshot, ironlb),
         };
         if let Some(trouble) = pod.trouble.as_ref().filter(|_| !is_caused_by_node) {
             found.add(Reason::PodNotReady, &object, trouble);
@@ -41,9 +41,13 @@ fn check_pods(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) 
     }
 }
 
-/// True if a controller works, and each missing one may have run on a node that is shutting down.
-fn has_lost_controllers_to_shutdowns(snapshot: &Snapshot, ironlb: &Installation) -> bool {
-    let nodes = snapshot.nodes.values().filter(|node| is_shutting_down(node)).count();
+/// True if a controller works, and each missing one is on a dead node, or may have run on a node that is shutting down.
+/// Kubernetes replaces such a pod.
+fn has_lost_controllers_with_nodes(snapshot: &Snapshot, ironlb: &Installation) -> bool {
+    let has_controller =
+        |node: &Node| ironlb.pods.values().any(|pod| !pod.is_speaker && pod.node.as_ref() == Some(&node.name));
+    let has_lost_one = |node: &Node| is_shutting_down(node) || (!snapshot.is_alive(node) && has_controller(node));
+    let nodes = snapshot.nodes.values().filter(|node| has_lost_one(node)).count();
     ironlb.controller.as_ref().is_some_and(|Controller { wanted, ready, .. }| {
         *ready > 0 && usize::try_from(wanted - ready).is_ok_and(|missing| (1..=nodes).contains(&missing))
     })
@@ -91,7 +95,7 @@ fn check_controller(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         return;
     };
 
-    if controller.ready < controller.wanted.max(1) && !has_lost_controllers_to_shutdowns(snapshot, ironlb) {
+    if controller.ready < controller.wanted.max(1) && !has_lost_controllers_with_nodes(snapshot, ironlb) {
         let message = format!("{} of {} replicas are ready", controller.ready, controller.wanted);
         found.add(Reason::ControllerNotReady, format!("Deployment {}", controller.deployment), message);
     }

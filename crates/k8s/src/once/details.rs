@@ -34,7 +34,7 @@ pub struct Details {
     pub pods: BTreeMap<String, Arc<PodState>>,
     /// The Services of type `LoadBalancer`.
     pub services: BTreeMap<ServiceId, Arc<ServiceDetails>>,
-    /// The last Event about a failed write, by Service or Eip. Empty if each has its status, or if the Events cannot be
+    /// The last Event about a failed write, by object. Empty if each has its status, or if the Events cannot be
     /// read.
     pub refusals: BTreeMap<ObjectRef, String>,
 }
@@ -54,13 +54,15 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     );
 
     let ClusterView { snapshot, missing } = view;
+    snapshot.bgp_confs = objects_or_missing(confs, Part::BgpConfs, missing, &mut snapshot.issues);
+    snapshot.bgp_peers = objects_or_missing(peers, Part::BgpPeers, missing, &mut snapshot.issues);
     let lacks_status = snapshot.services.values().any(|one| snapshot.settings.serves(one) && !one.is_assigned())
-        || snapshot.eips.values().any(|eip| eip.status.conditions.is_empty());
+        || snapshot.eips.values().any(|eip| eip.status.conditions.is_empty())
+        || snapshot.bgp_confs.values().any(|conf| conf.local_config.is_some() && conf.conditions.is_empty())
+        || snapshot.bgp_peers.values().any(|peer| peer.peering.is_some() && peer.conditions.is_empty());
     let refusals = if lacks_status { refusals(client).await } else { BTreeMap::new() };
 
     let issues = &mut snapshot.issues;
-    snapshot.bgp_confs = objects_or_missing(confs, Part::BgpConfs, missing, issues);
-    snapshot.bgp_peers = objects_or_missing(peers, Part::BgpPeers, missing, issues);
     // Of these two, only the errors matter.
     ok_or_missing(others, Part::OtherLoadBalancers, missing);
     ok_or_missing(summaries, Part::SpeakerSummaries, missing);
@@ -101,6 +103,8 @@ fn regarded_object(event: &Event) -> Option<ObjectRef> {
     match regarding.kind.as_deref()? {
         "Service" => Some(ObjectRef::Service(ServiceId::new(namespace, name))),
         "Eip" if namespace == "default" => Some(ObjectRef::Eip(name.into())),
+        "BgpConf" if namespace == "default" => Some(ObjectRef::BgpConf(name.to_owned())),
+        "BgpPeer" if namespace == "default" => Some(ObjectRef::BgpPeer(name.to_owned())),
         _ => None,
     }
 }

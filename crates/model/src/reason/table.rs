@@ -384,7 +384,8 @@ reasons! {
             "",
             "eip.md#allocate-without-announcing";
         NotYetAnnounced: Error, "No node has reported yet that it announces the address.",
-            "Wait a few seconds. If the problem persists, run `ironlb explain service NAMESPACE/NAME`.";
+            "Wait a few seconds. If the problem persists, run `ironlb explain service NAMESPACE/NAME`, and check in \
+             the speakers' logs that the API server accepts their reports.";
         NotAnnounced: Error, "No node announces the address, and the speakers do not report why.",
             "Run `ironlb explain service NAMESPACE/NAME`.";
         NoEndpoints: Error, "None of the Service's pods can accept connections.",
