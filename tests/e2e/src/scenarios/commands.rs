@@ -88,7 +88,7 @@ async fn problems(ns: &TestNamespace<'_>) -> Result<()> {
         "ERROR PodSecurityViolation",
         "Node n3: it has no pod",
         "ERROR BgpSessionDown",
-        "set spec.conf.peerAs",
+        "Set `spec.conf.peerAs`",
         "ERROR NoFreeAddress",
         "/hostile",
     ];
