@@ -1,6 +1,8 @@
 //! Objects of tenants, and OpenELB after the take-over. The tests run alone, because webhook configurations and
 //! policies apply to a whole server.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, anyhow};
 use ironlb_k8s::once::{self, EndpointsOf};
 use ironlb_k8s::{Outcome, Scope, Stores, TrustedNamespaces, Writer};
@@ -206,9 +208,10 @@ async fn without_a_leader_the_command_line_finds_silent_speakers_itself() -> Res
     let client = server.clients().await?.ordinary;
     with_crds(&client).await?;
     server.kubectl(&["create", "namespace", NAMESPACE])?;
-    let lease = |name: &str, year: u16| {
+    // The holder's clock is far behind. Only the time at which the API server stored the Lease counts.
+    let lease = |name: &str, seconds: u16| {
         json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"namespace": NAMESPACE, "name": name},
-               "spec": {"holderIdentity": "a", "leaseDurationSeconds": 30, "renewTime": format!("{year}-01-01T00:00:00.000000Z")}})
+               "spec": {"holderIdentity": "a", "leaseDurationSeconds": seconds, "renewTime": "2000-01-01T00:00:00.000000Z"}})
     };
     let nodes = ["lease-new", "lease-none", "lease-old"];
     for node in nodes {
@@ -216,15 +219,17 @@ async fn without_a_leader_the_command_line_finds_silent_speakers_itself() -> Res
         let ready = r#"{"status": {"ready": true}}"#;
         server.kubectl(&["patch", "speaker", node, "--subresource=status", "--type=merge", "--patch", ready])?;
     }
-    apply(&server, &lease("ironlb-speaker-lease-new", 2999))?;
-    apply(&server, &lease("ironlb-speaker-lease-old", 2000))?;
+    apply(&server, &lease("ironlb-speaker-lease-new", 3600))?;
+    apply(&server, &lease("ironlb-speaker-lease-old", 1))?;
+    // The server's times have whole seconds.
+    tokio::time::sleep(Duration::from_secs(3)).await;
     let trusted = TrustedNamespaces { own: NAMESPACE.to_owned(), others: Vec::new() };
     let ready = async || {
         let view = once::read_cluster(&client, &Settings::default(), &trusted, EndpointsOf::None).await;
         nodes.map(|node| view.snapshot.has_speaker(&node.into()))
     };
     assert_eq!(ready().await, [true, false, false]);
-    apply(&server, &lease("ironlb-controller", 2999))?;
+    apply(&server, &lease("ironlb-controller", 3600))?;
     assert_eq!(ready().await, [true; 3], "the leader decides");
     server.kubectl(&[&["delete", "speaker"], &nodes[..]].concat()).map(drop)
 }
