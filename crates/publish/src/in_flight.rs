@@ -34,7 +34,7 @@ pub struct Write {
     pub addresses: Vec<IpAddr>,
     /// Of a Service or an Eip: its conditions after the write.
     pub conditions: Vec<Condition>,
-    /// Of a Service: the uid for an Event, if ironlb reports a refused write to the owner of the Service.
+    /// The uid for an Event, if ironlb reports a refused write to the owner of the object.
     pub uid: Option<String>,
 }
 

@@ -139,6 +139,8 @@ struct Run {
     outage_at: Option<u64>,
     /// For each LAN: the last repair of a port that could only receive, of a one-way cut, or of a lossy link.
     unmuted_at: [Option<u64>; 2],
+    /// The last start of a node or a speaker.
+    started_at: Option<u64>,
     /// The last time at which the link of each node lost some or all frames and kept its carrier.
     lost_frames_at: BTreeMap<u32, u64>,
 }
@@ -157,12 +159,16 @@ impl Run {
             self.outage_at = (!cluster.has_api_server).then_some(now).or(self.outage_at);
             let loses_frames = |node: &u32| [CLUSTER, FRONT].iter().any(|lan| cluster.lan(*lan).loses_frames_of(*node));
             self.lost_frames_at.extend(cluster.all().filter(loses_frames).map(|node| (node, now)));
+            // A node whose losses begin beside another bad link suspects a flood for as long as they last.
+            if self.lost_frames_at.values().all(|at| now - at >= QUIET) {
+                self.lost_frames_at.clear();
+            }
             let is_recent = |at: Option<u64>| at.is_some_and(|at| now - at < 60_000);
             let past = Past {
                 had_old_objects: is_recent(self.old_objects_at),
                 had_api_outage: is_recent(self.outage_at),
                 had_mute_node: self.unmuted_at.map(|at| at.is_some_and(|at| now - at < 12_000)),
-                bad_links: self.lost_frames_at.values().filter(|at| now - **at < QUIET).count(),
+                bad_links: self.lost_frames_at.len(),
             };
             let before = std::mem::take(&mut self.open);
             for (what, limit) in breaches(cluster, past) {
@@ -191,6 +197,14 @@ impl Run {
         };
         if let Some(lan) = unmuted {
             self.unmuted_at[lan] = Some(self.cluster.millis());
+        }
+        // No remark has reached a speaker whose only neighbor fails before its next hello. So it waits like a mute one.
+        let now = self.cluster.millis();
+        if self.started_at.is_some_and(|at| now - at < 100) {
+            self.unmuted_at = [Some(now); 2];
+        }
+        if matches!(fault, Fault::Power(_, true) | Fault::Start(_)) {
+            self.started_at = Some(now);
         }
         self.cluster.fault(fault);
         self.open.clear();
@@ -258,6 +272,7 @@ pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
         old_objects_at: None,
         outage_at: None,
         unmuted_at: [None; 2],
+        started_at: None,
         lost_frames_at: BTreeMap::new(),
     };
     run.run().map_err(|breach| {
@@ -301,11 +316,31 @@ fn a_speaker_that_ends_leaves_its_routes_unless_it_is_drained_and_other_nodes_ha
     }
 }
 
+/// A speaker that exits writes a last report, and random crashes are short. So only a long crash leaves an old report.
+#[test]
+fn a_cordoned_node_advertises_again_when_the_report_of_the_other_one_expires() {
+    let vip = site::ip("172.16.0.0");
+    for (bug, advertises) in [(Bug::None, true), (Bug::TrustsOldReports, false)] {
+        let has_bgp_alone = |one: &Cluster| one.nodes.len() == 2 && one.vips.len() == 2 && one.vips.contains(&vip);
+        let mut cluster = (0..).map(|seed| cluster(seed, bug)).find(has_bgp_alone).unwrap();
+        cluster.run(15_000);
+        cluster.fault(Fault::Cordon(0, true));
+        cluster.run(15_000);
+        assert!(!cluster.node(0).routes.paths.contains_key(&vip), "{bug:?}: the cordon has no effect");
+
+        cluster.fault(Fault::Crash(cluster.running(1)[0], 120_000));
+        cluster.run(60_000);
+        assert_eq!(cluster.node(0).routes.paths.contains_key(&vip), advertises, "{bug:?}");
+    }
+}
+
 #[test]
 fn random_faults_find_half_dead_nodes() {
-    use Bug::{IgnoresCarrier, IgnoresOtherLans, NeverStale, StaysInStandby, TrustsOldReports};
-    for bug in [IgnoresCarrier, IgnoresOtherLans, NeverStale, StaysInStandby, TrustsOldReports] {
+    use Bug::{IgnoresCarrier, IgnoresOtherLans, NeverStale, StaysInStandby};
+    for bug in [IgnoresCarrier, IgnoresOtherLans, NeverStale, StaysInStandby] {
         let is_found = |seed: u64| random_faults(seed, bug).is_err() && random_faults(seed, Bug::None).is_ok();
-        assert!((0..1000).any(is_found), "{bug:?} is not found");
+        // Small clusters show these bugs too, and run several times as fast.
+        let mut seeds = (0..300).filter(|seed| cluster(*seed, bug).nodes.len() <= 3);
+        assert!(seeds.any(is_found), "{bug:?} is not found");
     }
 }
