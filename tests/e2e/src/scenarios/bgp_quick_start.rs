@@ -10,7 +10,7 @@ use ironlb_api::names::condition;
 use ironlb_api::{BgpConf, BgpPeer, Speaker};
 use ironlb_lab::probe::Report;
 use ironlb_lab::router::{KernelRoute, NextHop};
-use ironlb_lab::{Neighbor, Router, RouterConfig, wait_for};
+use ironlb_lab::{Neighbor, Node, Router, RouterConfig, wait_for};
 use kube::api::{Api, ListParams};
 use serde_json::json;
 
@@ -233,8 +233,9 @@ async fn writes_nothing(ns: &TestNamespace<'_>) -> Result<()> {
         let conditions = peers.get(&ns.prefixed("unreachable")).await?.status.and_then(|status| status.conditions);
         let condition =
             conditions.into_iter().flatten().find(|c| c.type_ == condition::ESTABLISHED).context("no condition")?;
-        let found = condition.message.matches("cannot be reached").count();
-        ensure!(found == cluster.site.nodes().len(), "{}", condition.message);
+        let all: Vec<&str> = cluster.site.nodes().iter().map(Node::name).collect();
+        let group = format!("({}: {UNREACHABLE}:179 cannot be reached", all.join(", "));
+        ensure!(condition.message.contains(&group), "{}", condition.message);
         Ok(Some(()))
     })
     .await?;

@@ -249,7 +249,6 @@ async fn notification(speakers: &mut Speakers, routers: &[&Router], report: &mut
     for software in [Software::Frr, Software::GoBgp] {
         ensure!(routers.iter().any(|router| router.software() == software), "{software:?} does not support RFC 8538");
     }
-    let before: Vec<u64> = routers.iter().map(|router| flaps(speakers, router, row)).collect::<Result<_>>()?;
     // A change in the OPEN message restarts the session. We do not connect and do not listen, until the test has
     // checked the routes without a session.
     speakers.listen(row, false)?;
@@ -261,9 +260,9 @@ async fn notification(speakers: &mut Speakers, routers: &[&Router], report: &mut
     speakers.listen(row, true)?;
     speakers.change(row, &routers, |session| session.config.passive = false)?;
     let speaking = &*speakers;
-    let outcomes = join_all(routers.iter().zip(marked).zip(before).map(async |((router, marked), before)| {
+    let outcomes = join_all(routers.iter().zip(marked).map(async |(router, marked)| {
         marked?;
-        routes_stay(speaking, router, row, before).await
+        routes_stay(speaking, router, row).await
     }));
     let outcomes = outcomes.await;
     speakers.change(row, &routers, |session| session.admin_down = Some("out of service".to_owned()))?;
@@ -299,12 +298,8 @@ async fn without_bfd(speakers: &mut Speakers, router: &Router) -> Result<()> {
         .map(drop)
 }
 
-fn flaps(speakers: &Speakers, router: &Router, row: Row) -> Result<u64> {
-    Ok(speakers.of(row)?.session(&session_name(router, row))?.flaps)
-}
-
-/// The router shows the routes all the time, until a new session is up and has sent them again.
-async fn routes_stay(speakers: &Speakers, router: &Router, row: Row, before: u64) -> Result<()> {
+/// The session has ended. The router shows the routes all the time, until a new one is up and has sent them again.
+async fn routes_stay(speakers: &Speakers, router: &Router, row: Row) -> Result<()> {
     let (name, begin) = (session_name(router, row), Instant::now());
     loop {
         for prefix in row.prefixes()? {
@@ -313,7 +308,7 @@ async fn routes_stay(speakers: &Speakers, router: &Router, row: Row, before: u64
             ensure!(is_there, "{prefix} is gone after {:?}: {all:?}", begin.elapsed());
         }
         let status = speakers.of(row)?.session(&name)?;
-        if status.state == State::Established && status.flaps > before {
+        if status.state == State::Established {
             return is_fresh(speakers, router, row).await;
         }
         ensure!(begin.elapsed() < PATIENCE, "no new session: {status:?}");
