@@ -357,17 +357,20 @@ mod tests {
             serde_json::from_value(serde_json::json!({"metadata": {"managedFields": managed}, "spec": spec})).unwrap()
         };
         let [soon, late] = ["Fri, 02 Jan 2026 03:04:09 GMT", "Fri, 02 Jan 2026 03:05:20 GMT"].map(Some);
-        for (date, renewed, ago, clock_offset) in [
-            (soon, "03:04:05", Some(4), 0),
-            (soon, "03:02:05", Some(4), -120),
-            (late, "04:04:05", Some(75), 3600),
-            (Some("yesterday"), "03:04:05", None, 0),
-            (None, "03:04:05", None, 0),
+        for (date, renewed, ago, clock_offset, is_expired) in [
+            (soon, "03:04:05", Some(4), 0, false),
+            (Some("Fri, 02 Jan 2026 03:04:20 GMT"), "03:04:05", Some(15), 0, false),
+            (Some("Fri, 02 Jan 2026 03:04:21 GMT"), "03:04:05", Some(16), 0, true),
+            (Some("Fri, 02 Jan 2026 02:00:00 GMT"), "03:04:05", Some(0), 0, false),
+            (soon, "03:02:05", Some(4), -120, false),
+            (late, "04:04:05", Some(75), 3600, true),
+            (Some("yesterday"), "03:04:05", None, 0, false),
+            (None, "03:04:05", None, 0, false),
         ] {
             let found = read_leader(lease("a-pod_1", &format!("2026-01-02T{renewed}.600000Z")), date).unwrap();
             assert_eq!(
-                (found.renewed_ago, found.clock_offset),
-                (ago.map(Duration::from_secs), clock_offset),
+                (found.renewed_ago, found.clock_offset, found.is_expired()),
+                (ago.map(Duration::from_secs), clock_offset, is_expired),
                 "{date:?}"
             );
         }

@@ -198,9 +198,9 @@ impl Run {
         if let Some(lan) = unmuted {
             self.unmuted_at[lan] = Some(self.cluster.millis());
         }
-        // No remark has reached a speaker whose only neighbor fails before its next hello. So it waits like a mute one.
+        // No remark has reached a speaker whose only neighbor loses power before its next hello. So it waits like a mute one.
         let now = self.cluster.millis();
-        if self.started_at.is_some_and(|at| now - at < 100) {
+        if matches!(fault, Fault::Power(_, false)) && self.started_at.is_some_and(|at| now - at < 100) {
             self.unmuted_at = [Some(now); 2];
         }
         if matches!(fault, Fault::Power(_, true) | Fault::Start(_)) {

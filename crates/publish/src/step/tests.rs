@@ -295,6 +295,26 @@ fn faults_of_bgp_objects_become_conditions() {
 }
 
 #[test]
+fn refused_status_of_a_bgp_object_gets_an_event_with_the_message() {
+    let mut snapshot = snapshot(&[], &[]);
+    let (name, mut outdated) = conf("default", false);
+    Arc::make_mut(&mut outdated).has_outdated_conditions = true;
+    snapshot.bgp_confs.insert(name, outdated);
+    let mut memory = memory();
+    let write = step(&snapshot, &mut memory, seconds(1)).actions.remove(0);
+
+    memory.on_written(
+        write.id,
+        WriteOutcome::Refused { code: 403, message: "denied by freeze".to_owned() },
+        seconds(1),
+    );
+    let next = step(&snapshot, &mut memory, seconds(1));
+    let [Planned { action: Action::Emit(event), .. }] = &next.actions[..] else { panic!("{next:?}") };
+    assert_eq!((event.object.to_string().as_str(), event.reason), ("BgpConf default", "StatusNotWritten"));
+    assert!(event.message.contains("denied by freeze"), "{event:?}");
+}
+
+#[test]
 fn one_refused_service_stops_no_other() {
     let services: Vec<_> = (0..5).map(|n| service(&format!("n/s{n}")).created(n)).collect();
     let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9").default_eip()], &services);
