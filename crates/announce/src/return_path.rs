@@ -130,8 +130,10 @@ impl BadReturnPath {
         let route = kernel.routes.get(&client)?;
         // The kernel uses only one of two interfaces in a network.
         let is_direct = route.iter().any(|name| interfaces.by_name.get(name).and_then(network_of).is_some());
-        let other = route.first().filter(|_| !is_direct)?;
-        Some(Self::Diverted { interface: nic.name.clone(), network, other: other.clone() })
+        if is_direct {
+            return None;
+        }
+        Some(Self::Diverted { interface: nic.name.clone(), network, other: route.first()?.clone() })
     }
 
     fn of(nic: &Interface, client: IpAddr, kernel: &KernelPaths) -> Option<Self> {

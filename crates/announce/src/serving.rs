@@ -45,7 +45,8 @@ pub(crate) fn nodes_with_endpoint<'a>(
     })
 }
 
-/// `None` if no Service that may narrow the nodes has an endpoint on one of `able`.
+/// The nodes that serve the oldest holder, and as many later ones as possible. `able` has the nodes that can announce
+/// the vip. Returns `None` if none of them has a pod of these Services.
 fn common_nodes(candidates: &Candidates<'_>, vip: &Vip<'_>, able: &NodeSet) -> Option<NodeSet> {
     let mut common: Option<NodeSet> = None;
     for (service, nodes) in nodes_by_service(candidates, vip) {
@@ -53,17 +54,17 @@ fn common_nodes(candidates: &Candidates<'_>, vip: &Vip<'_>, able: &NodeSet) -> O
         if service.id != vip.service.id && !service.shares_nodes_with(vip.service) {
             continue;
         }
-        let remaining = common.as_ref().unwrap_or(&candidates.all).overlap(&nodes);
-        common = remaining.filter(|remaining| remaining.overlap(able).is_some()).or(common);
+        if let Some(remaining) = common.as_ref().unwrap_or(&candidates.all).overlap(&nodes)
+            && remaining.overlap(able).is_some()
+        {
+            common = Some(remaining);
+        }
     }
     common
 }
 
 /// A cause for each Service that has a usable endpoint, and that one of the `announcing` nodes cannot serve.
 pub(crate) fn unserved(candidates: &Candidates<'_>, vip: &Vip<'_>, announcing: &NodeSet) -> Vec<WithholdCause> {
-    if !vip.may_need_different_nodes() {
-        return Vec::new();
-    }
     let (served, unserved): (Vec<_>, Vec<_>) =
         nodes_by_service(candidates, vip).partition(|(_, nodes)| announcing.iter().all(|node| nodes.contains(node)));
 

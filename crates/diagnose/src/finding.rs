@@ -91,7 +91,7 @@ pub struct Installation {
     pub speakers: BTreeMap<NodeName, SpeakerDetails>,
     /// The Services of type `LoadBalancer`.
     pub services: BTreeMap<ServiceId, Arc<ServiceDetails>>,
-    /// The last Event about a failed write, by Service or Eip.
+    /// The last Event about a failed write, by object.
     pub refusals: BTreeMap<ObjectRef, String>,
     pub missing: Vec<Missing>,
 }

@@ -32,7 +32,7 @@ fn check_pods(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) 
             }
             None => !pod.is_speaker && has_lost_controllers_with_nodes(snapshot, ironlb),
         };
-        if let Some(trouble) = pod.trouble.as_ref().filter(|_| !is_caused_by_node) {
+        if !is_caused_by_node && let Some(trouble) = &pod.trouble {
             found.add(Reason::PodNotReady, &object, trouble);
         }
         if pod.was_out_of_memory {
@@ -108,8 +108,10 @@ fn lease_problem(ironlb: &Installation) -> Option<String> {
     let Some(leader) = &ironlb.leader else {
         return ironlb.has(&[Part::Leader]).then(|| "no controller holds it".to_owned());
     };
-    let ago = leader.renewed_ago.filter(|_| leader.is_expired())?;
-    Some(format!("{} has not renewed it for {} s", leader.holder, ago.as_secs()))
+    if !leader.is_expired() {
+        return None;
+    }
+    Some(format!("{} has not renewed it for {} s", leader.holder, leader.renewed_ago?.as_secs()))
 }
 
 fn check_clock_of_leader(ironlb: &Installation, found: &mut Findings) {
