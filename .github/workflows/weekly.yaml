@@ -67,7 +67,7 @@ jobs:
       fail-fast: false
       matrix:
         # The oldest supported version, the oldest one with all features, and the version in tests/controlplane/go.mod.
-        kubernetes: ["1.23", "1.31", "1.36"]
+        kubernetes: ["1.23", "1.31", "1.37"]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
