@@ -17,6 +17,8 @@ CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ironlb
 # Programs that scripts/prerequisites.sh installed.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 export CARGO_TERM_PROGRESS_WHEN ?= auto
+# Incremental compilation slows down a first build, and needs gigabytes. Set CARGO_INCREMENTAL=1 if you run make after each change.
+export CARGO_INCREMENTAL ?= 0
 # `make test-all KUBERNETES=1.31` chooses another version than the default (scripts/programs.sh).
 export KUBERNETES
 # After `sudo make`, root must own no build files in the clone of a user.
@@ -49,7 +51,7 @@ prerequisites-fuzz:
 platform:
 	@scripts/prerequisites.sh site
 machine: prerequisites
-	@scripts/machine.sh dev
+	@scripts/machine.sh
 root:
 	@$(if $(filter 0,$(shell id -u)),,$(error This needs root, because it makes network namespaces. Run `sudo make $(strip $(MAKECMDGOALS) $(MAKEOVERRIDES))`))
 
@@ -133,10 +135,10 @@ ifeq ($(KUBERNETES),1.23)
 ONLY = quick-start take-over
 test test-rest test-all: test-e2e
 else
-test: machine lab-bin $(SCRIPT_TESTS) lab-images ## the tests without a site, and one site with allocation, failover, a drain and BGP
+test: machine lab-bin $(SCRIPT_TESTS) lab-images ## the short tests without a site, and one site with allocation, failover, a drain and BGP
 	@$(PART) 'tests without a site, and the main paths' $(TEST_PROGRAMS) --suite short
 
-test-rest: machine lab-bin monitoring-bin lab-images ## what `make test` leaves out: the other scenarios, other routers, the lab itself
+test-rest: machine lab-bin monitoring-bin lab-images ## what `make test` leaves out: long simulations, the other scenarios, other routers, the lab itself
 	@$(PART) 'the other sites' $(TEST_PROGRAMS) --suite rest
 
 # Not `test test-rest`, because the short tests can run while the sites wait.
@@ -176,7 +178,7 @@ else
 endif
 
 .PHONY: lab-bin monitoring-bin lab-images
-lab-bin: ## download Kubernetes, etcd and Helm for the lab; KUBERNETES=1.23, 1.31 or 1.36 chooses another version
+lab-bin: ## download Kubernetes, etcd and Helm for the lab; KUBERNETES=1.23, 1.31 or 1.37 chooses another version
 	@$(PART) 'Kubernetes, etcd and Helm' scripts/programs.sh kubernetes etcd helm
 
 monitoring-bin:
@@ -196,7 +198,7 @@ RUNS ?= 3
 soak: prerequisites lab-bin monitoring-bin lab-images ## repeated and larger tests, for hours; RUNS=1 is shorter
 	@$(MAKE) fuzz FUZZ_SECONDS=600
 	@IRONLB_SOAK=1 PROPTEST_CASES=20000 $(PART) 'property tests, searches and simulations, many cases' \
-	    scripts/cargo-test.sh --lib --bins --test '*' --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
+	    scripts/cargo-test.sh --config profile.dev.opt-level=2 --lib --bins --test '*' --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
 	@for run in $$(seq $(RUNS)); do \
 	    IRONLB_SOAK=1 $(PART) "the lab itself, run $$run" scripts/with-lab.sh scripts/parallel_tests.py tests/lab; \
 	    IRONLB_SOAK=1 $(PART) "BGP and BFD with other routers, run $$run" scripts/cargo-test.sh --workspace --test matrix; \
@@ -214,7 +216,7 @@ test-kernel: prerequisites-image lab-bin lab-images ## IPVS, a bond and VLANs on
 	@$(PART) 'release images' scripts/images.sh release image/bench ironlb backend pause
 ifeq ($(SITE),1)
 	@IRONLB_IMAGES=$(CURDIR)/image/bench $(PART) 'a site in the guest' scripts/with-lab.sh \
-	    scripts/guest.sh 'scripts/site-in-guest.sh $(BUILT)/lab' </dev/null
+	    scripts/guest.sh 'scripts/site-in-guest.sh $(BUILT)' </dev/null
 else
 	@IRONLB_IMAGES=$(CURDIR)/image/bench $(PART) 'the guest as a node' scripts/with-lab.sh $(BUILT)/kernel
 endif
@@ -223,12 +225,12 @@ endif
 
 .PHONY: demo prerequisites-demo demo-down
 demo: root platform prerequisites-demo lab-bin ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it
-	@$(PART) 'build ironlb and the demo' scripts/images.sh demo $(CACHE)/demo ironlb backend pause demo
+	@$(PART) 'build ironlb and the demo' scripts/images.sh dev $(CACHE)/demo ironlb backend pause demo
 	@IRONLB_IMAGES=$(CACHE)/demo scripts/with-lab.sh $(CACHE)/demo/demo
 
 prerequisites-demo:
 	@scripts/prerequisites.sh demo
-	@scripts/machine.sh demo
+	@scripts/machine.sh
 
 demo-down: root ## remove the cluster of `make demo KEEP=1`
 	@[[ ! -e $(CACHE)/demo/demo ]] || $(CACHE)/demo/demo down

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # images.sh PROFILE DIRECTORY IMAGE...: builds static binaries with cargo's PROFILE and writes each IMAGE (ironlb,
-# backend, pause) to DIRECTORY/IMAGE.tar, an OCI archive. Needs no container daemon. The IMAGE `demo` is the program
-# DIRECTORY/demo. It is built here, so that `make demo` compiles each dependency once. The IMAGE `plugin` is the
-# binary of `ironlb` as the file DIRECTORY/ARCHITECTURE/kubectl-ironlb.
+# backend, pause) to DIRECTORY/IMAGE.tar, an OCI archive. Needs no container daemon. The IMAGE `plugin` is the binary of `ironlb` as
+# the file DIRECTORY/ARCHITECTURE/kubectl-ironlb.
 #
-# The PROFILE `dev` is for the lab. It uses the build of `cargo test`, so that no dependency is compiled twice. Its binaries
-# are not static, and the images get the shared libraries of this machine.
+# The PROFILE `dev` is for the lab and the demo. It uses the build of `cargo test`, so that nothing is compiled twice. Its binaries
+# are not static, and the images get the shared libraries of this machine. It also has the IMAGE `demo`, the program DIRECTORY/demo.
 #
 # ARCHITECTURES lists the architectures of the images: amd64, arm64. By default it is that of this machine.
 set -euo pipefail
@@ -33,7 +32,6 @@ flock 9
 packages=()
 [[ " ${images[*]} " != *' ironlb '* ]] || packages+=(--package ironlb --bin ironlb)
 [[ " ${images[*]} " != *' backend '* && " ${images[*]} " != *' pause '* ]] || packages+=(--package ironlb-backend --bin ironlb-backend)
-[[ " ${images[*]} " != *' demo '* ]] || packages+=(--package ironlb-e2e --bin demo)
 
 # Sets `targets` for cargo, and `built` to the directories of the binaries. ring contains C and assembly, so each target
 # needs a C compiler.
@@ -78,8 +76,8 @@ pack() {
     shift 3
     local binaries=("${built[@]/%//$binary}")
     if [[ $profile == dev ]]; then
-        # Each node of the lab unpacks the image, and debug information is most of the binary.
-        strip --strip-debug -o "$directory/.stripped" "${binaries[0]}"
+        # Each node of the lab unpacks the image, and its symbols are a large part of the binary.
+        strip -o "$directory/.stripped" "${binaries[0]}"
         mapfile -t binaries < <(echo "$directory/.stripped=/usr/local/bin/$binary" && ldd "$directory/.stripped" | grep -o '/[^ ]*' | sed 's/.*/&=&/')
     fi
     # Write a temporary file first, so that no other program reads an incomplete archive.

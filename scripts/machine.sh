@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
-# machine.sh PROFILE: checks that a site can run on this machine, before the long build with cargo's PROFILE (demo or dev).
+# machine.sh: checks that a site can run on this machine, before the long build.
 # Lists all that is missing. Needs root, and the packages of scripts/prerequisites.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-profile=$1
 status=0
 
 lacks() {
@@ -41,15 +40,15 @@ needs 'the kernel modules nft_numgen, nft_fib_ipv4, nft_reject and nft_dup_ipv4,
 memory_mb=$(awk '/^(MemTotal|SwapTotal):/ { sum += $2 } END { print int(sum / 1024) }' /proc/meminfo)
 ((memory_mb >= 1500)) || lacks "1500 MB of memory or more. This machine has $memory_mb MB."
 
-# Measured sizes of a first build. Later builds replace its files.
-declare -A build_gb=([demo]=2 [dev]=8) build_directory=([demo]=demo [dev]=debug)
+# The measured size of a first build with all tests. Later builds replace its files.
+build_gb=5
 target=${CARGO_TARGET_DIR:-$PWD/target}
-if [[ ! -d $target/${build_directory[$profile]} ]]; then
+if [[ ! -d $target/debug ]]; then
     parent=$target
     until [[ -d $parent ]]; do parent=$(dirname "$parent"); done
     free_gb=$(($(df --output=avail --block-size=1M "$parent" | tail -n 1) / 1024))
-    ((free_gb >= build_gb[$profile])) \
-        || lacks "${build_gb[$profile]} GB for the build in $target, but $free_gb GB are free. CARGO_TARGET_DIR names another directory."
+    ((free_gb >= build_gb)) \
+        || lacks "$build_gb GB for the build in $target, but $free_gb GB are free. CARGO_TARGET_DIR names another directory."
 fi
 
 # Only a warning, because a profile may allow the lab's paths, and Layer 2 needs no router.

@@ -264,12 +264,11 @@ site)
     [[ $(uname -m) == x86_64 || -n ${KUBERNETES:-} ]] || fail "the lab needs amd64, and this machine is $(uname -m)" "$other_ways"
     ;;
 demo)
-    demo_needs=("${build_needs[@]}" "${image_needs[@]}" "${unpack_needs[@]}" "${site_needs[@]}")
+    demo_needs=("${build_needs[@]}" "${unpack_needs[@]}" "${site_needs[@]}")
     command -v micromamba >/dev/null || demo_needs+=("${pip_needs[@]}")
     announce_demo "${demo_needs[@]}"
     debian_packages "${demo_needs[@]}"
     rust
-    musl_target "$(uname -m)"
     ;;
 image)
     debian_packages "${image_needs[@]}"

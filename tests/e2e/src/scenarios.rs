@@ -1,4 +1,7 @@
 //! All scenarios, and the sites on which they run.
+//!
+//! The functions are `#[inline]`, so that only the test program of a site generates the code of its scenarios.
+//! `make demo` and `make test` then do not wait for the code of other sites.
 
 pub mod address_in_conflict;
 pub mod address_in_use;
@@ -76,6 +79,7 @@ use crate::runner::{Scenario, SitePlan};
 /// The site of `make test`: allocation, BGP with ECMP, a drain and a Layer 2 failover. Add a new scenario to another
 /// site, so that `make test` stays short.
 #[must_use]
+#[inline]
 pub fn main_paths() -> SitePlan {
     SitePlan {
         spec: SiteSpec::new(3).clients(2).router_with_client(Software::Frr),
@@ -88,6 +92,7 @@ pub fn main_paths() -> SitePlan {
 
 /// Three nodes, kube-proxy in nftables mode.
 #[must_use]
+#[inline]
 pub fn nodes() -> SitePlan {
     SitePlan {
         spec: SiteSpec::new(3).clients(2),
@@ -143,6 +148,7 @@ pub fn nodes() -> SitePlan {
 
 /// Three nodes, for faults of controllers, of the API server and of the release.
 #[must_use]
+#[inline]
 pub fn leaders() -> SitePlan {
     // Kubernetes' programs double their retry delay with each outage of the API server within 2 min. So one outage
     // comes first.
@@ -160,6 +166,7 @@ pub fn leaders() -> SitePlan {
 
 /// Three nodes, kube-proxy in iptables mode, FRR and BIRD with clients behind them.
 #[must_use]
+#[inline]
 pub fn routers() -> SitePlan {
     SitePlan {
         spec: SiteSpec::new(3)
@@ -190,6 +197,7 @@ pub fn routers() -> SitePlan {
 
 /// Two nodes, kube-proxy in iptables mode. The site migrates from OpenELB, so ironlb serves only Services that opt in.
 #[must_use]
+#[inline]
 pub fn two_nodes() -> SitePlan {
     SitePlan {
         spec: SiteSpec::new(2).clients(2).proxy_mode(ProxyMode::Iptables),

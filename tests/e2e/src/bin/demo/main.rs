@@ -137,8 +137,7 @@ async fn on_site(console: &mut Console, cluster: &TestCluster) -> Result<()> {
 
 async fn installed(console: &mut Console, cluster: &TestCluster) -> Result<()> {
     console.step("ironlb, by Helm");
-    console
-        .print("One image with one static binary: two controllers, of which one leads, and a speaker on every node.");
+    console.print("One image with one binary: two controllers, of which one leads, and a speaker on every node.");
     let (done, took) = console.waiting("helm install ironlb charts/ironlb", release::install(cluster)).await;
     done?;
     console.fact(&format!("all pods are ready after {:.1} s", took.as_secs_f64()));
