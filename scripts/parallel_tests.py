@@ -4,7 +4,8 @@
 Without a directory: all test programs, and the doc tests. One program with a lab site runs for each processor, from two to four. They often wait for
 Kubernetes, so the other programs run beside them. PROGRAMS says how many of those; the default is half the number of processors.
 
---suite rest runs the programs in LONG_SITES, and --suite short runs all others. So the two suites together run each program once.
+--suite rest runs the programs in LONG_SITES and the tests in LONG_TESTS, and --suite short runs all others. So the two suites together run
+each test once.
 
 --shard I/N runs every Nth program, beginning with number I. So the shards 1/N to N/N together run each program once. The programs with
 sites come first, so they get different shards.
@@ -45,6 +46,12 @@ SITES = [*LONG_SITES, "main_paths"]
 PROCESSORS = len(os.sched_getaffinity(0))
 SLOTS = min(max(PROCESSORS, 2), 4)
 
+# For each program, the texts in the names of the tests that need about a minute of CPU time or more: many seeds, a hundred nodes, a full search.
+LONG_TESTS = {
+    "simulation": ["every_scenario_keeps_its_bounds", "random_faults_", "large_lan::"],
+    "terms": ["no_interleaving_", "long_after_the_term"],
+}
+
 # The programs that start only an API server. With a low priority on a busy machine, that server ends requests with a timeout.
 API_SERVERS = ["lagging", "real"]
 
@@ -67,14 +74,20 @@ def capture(command, **options):
         return output.read().decode(errors="replace"), done.returncode, time.monotonic() - begun
 
 
-def run(program, directory, name):
+def filters(name, suite):
+    """The arguments with which a program runs only the tests of this suite."""
+    texts = LONG_TESTS.get(name, [])
+    return {"all": [], "rest": texts, "short": [f"--skip={text}" for text in texts]}[suite]
+
+
+def run(program, directory, name, suite):
     # Property tests use all processors. The sites come first, because they take longest.
     priority = [] if name in SITES + API_SERVERS else ["nice"]
     # Four sites run more than 50 Go programs. With one running thread each, a site needs 7 % less CPU time (measured on 2 cores).
     environment = {"GOMAXPROCS": "1", **os.environ, "CARGO_MANIFEST_DIR": directory, "CARGO": "cargo"}
     # Tests connect only to this machine.
     environment = {key: value for key, value in environment.items() if not key.lower().endswith("_proxy")}
-    return capture([*priority, TIME_LIMIT, program], cwd=directory, env=environment)
+    return capture([*priority, TIME_LIMIT, program, *filters(name, suite)], cwd=directory, env=environment)
 
 
 def run_doc_tests():
@@ -111,7 +124,7 @@ def all_programs():
 
 def is_wanted(program, suite, directories):
     own_suite = "rest" if program.name in LONG_SITES else "short"
-    if suite not in ("all", own_suite):
+    if suite not in ("all", own_suite) and program.name not in LONG_TESTS:
         return False
     package = program.package.relative_to(Path.cwd())
     return not directories or any(package.is_relative_to(directory) for directory in directories)
@@ -164,7 +177,7 @@ def main():
         runs = {}
         for program in programs:
             pool = sites if program.name in in_slots else others
-            future = pool.submit(run, executables[program.source], str(program.package), program.name)
+            future = pool.submit(run, executables[program.source], str(program.package), program.name, arguments.suite)
             runs[future] = f"{program.package.name} {program.name}"
         if not wanted and number == total and arguments.suite != "rest":
             runs[others.submit(run_doc_tests)] = "doc tests"

@@ -546,7 +546,7 @@ fn calm(seed: u64, bug: Bug) -> Verdict {
 /// The number of cases of proptest without PROPTEST_CASES.
 const USUAL: u32 = 256;
 
-/// proptest reads PROPTEST_CASES, which `make soak` sets, and then tries new seeds. `make test` tries the same seeds
+/// proptest reads PROPTEST_CASES, which `make soak` sets, and then tries new seeds. Other runs try the same seeds
 /// each time, so that a commit passes everywhere or nowhere. Chosen: 32 cases take less than a minute on a busy
 /// machine.
 fn config() -> ProptestConfig {
@@ -604,16 +604,27 @@ const SCENARIOS: [(&str, Scenario); 44] = [
     ("calm", calm),
 ];
 
+fn all_scenarios(seed: u64) -> Verdict {
+    for (name, scenario) in SCENARIOS {
+        scenario(seed, Bug::None).map_err(|found| format!("{name}, seed {seed}: {found}"))?;
+    }
+    Ok(())
+}
+
+/// `make test` runs this test, and leaves the next one to `make test-all`. These seeds give each size of [`started`].
+#[test]
+fn the_bounds_hold_for_each_cluster_size() {
+    for seed in [0, 1, 2, 3, 6, 7] {
+        all_scenarios(seed).unwrap_or_else(|found| panic!("{found}"));
+    }
+}
+
 proptest! {
     #![proptest_config(config())]
 
     #[test]
     fn every_scenario_keeps_its_bounds(seed: u64) {
-        for (name, scenario) in SCENARIOS {
-            if let Err(found) = scenario(seed, Bug::None) {
-                return Err(TestCaseError::fail(format!("{name}, seed {seed}: {found}")));
-            }
-        }
+        all_scenarios(seed).map_err(TestCaseError::fail)?;
     }
 }
 
