@@ -4,12 +4,16 @@
 //! The kernel of a build machine may have none of them. So node 2 of a site is a [`guest`] of QEMU. Node 1 runs the
 //! controller, the back end and a second speaker. Emulation is slow, so the hellos are slow too, and no step checks a
 //! time.
+//!
+//! With the argument `power-cut`, this program itself runs in the guest ([`power_cut`]).
 
 mod guest;
+mod power_cut;
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::names::{annotation, condition};
@@ -38,17 +42,22 @@ const TAGGED: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(10, 100, 0, 131)), IpAddr::V6(Ipv6Addr::new(0xfd00, 0x100, 0, 0, 0, 0, 0, 0x131))];
 
 fn main() -> Result<()> {
-    let sandbox = sandbox::enter(Lifetime::OfTheCommand)?;
+    let is_in_guest = std::env::args().nth(1).is_some_and(|argument| argument == "power-cut");
+    let sandbox = sandbox::enter(if is_in_guest { Lifetime::UntilTakenDown } else { Lifetime::OfTheCommand })?;
+    let records = std::env::temp_dir().join("ironlb-kernel");
     let runtime = tokio::runtime::Runtime::new()?;
-    let outcome = runtime.block_on(run(&sandbox));
+    let outcome = if is_in_guest {
+        runtime.block_on(power_cut::run(&sandbox, &records))
+    } else {
+        runtime.block_on(run(&sandbox, &records))
+    };
     // Commands that still wait must not delay the end.
     runtime.shutdown_background();
     outcome
 }
 
-async fn run(sandbox: &Sandbox) -> Result<()> {
-    let records = std::env::temp_dir().join("ironlb-kernel");
-    let cluster = TestCluster::with_ironlb(sandbox, SiteSpec::new(2).clients(2), VALUES, &records).await?;
+async fn run(sandbox: &Sandbox, records: &Path) -> Result<()> {
+    let cluster = TestCluster::with_ironlb(sandbox, SiteSpec::new(2).clients(2), VALUES, records).await?;
     let ns = TestNamespace::create(&cluster, "kernel", 0).await?;
     let node = cluster.site.node(2);
     cluster.site.kubectl(&["cordon", node.name()]).await?;
