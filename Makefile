@@ -125,7 +125,8 @@ site: ## build the documentation site from docs/; open site/index.html
 
 # `make test-all SHARD=2/8` runs the second of eight shards of the test programs. CI runs all shards at the same time.
 SHARD = 1/1
-# The tests that are not in Rust belong to the first shard.
+# The demo and the tests that are not in Rust belong to the first shard.
+DEMO_TEST = $(if $(filter 1/%,$(SHARD)),demo)
 SCRIPT_TESTS = $(if $(filter 1/%,$(SHARD)),test-chart test-monitoring test-image-writer)
 TEST_PROGRAMS = scripts/with-lab.sh scripts/parallel_tests.py --shard $(SHARD)
 
@@ -138,11 +139,11 @@ else
 test: machine lab-bin $(SCRIPT_TESTS) lab-images ## the short tests without a site, and one site with allocation, failover, a drain and BGP
 	@$(PART) 'tests without a site, and the main paths' $(TEST_PROGRAMS) --suite short
 
-test-rest: machine lab-bin monitoring-bin lab-images ## what `make test` leaves out: long simulations, the other scenarios, other routers, the lab itself
+test-rest: machine lab-bin monitoring-bin $(DEMO_TEST) lab-images ## what `make test` leaves out: the demo, long simulations, the other scenarios, other routers, the lab itself
 	@$(PART) 'the other sites' $(TEST_PROGRAMS) --suite rest
 
 # Not `test test-rest`, because the short tests can run while the sites wait.
-test-all: machine lab-bin monitoring-bin $(SCRIPT_TESTS) lab-images ## every test
+test-all: machine lab-bin monitoring-bin $(SCRIPT_TESTS) $(DEMO_TEST) lab-images ## every test
 	@$(PART) 'all test programs' $(TEST_PROGRAMS)
 endif
 

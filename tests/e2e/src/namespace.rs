@@ -188,9 +188,9 @@ impl<'a> TestNamespace<'a> {
 
     /// Moves the back end to one node and waits for it.
     pub async fn move_web_to(&self, node: &str) -> Result<()> {
-        // `web::spread` may have set an affinity.
+        // `web::spread` may have set an affinity and its label.
         let pod = json!({"nodeSelector": {"kubernetes.io/hostname": node}, "affinity": null});
-        let patch = json!({"spec": {"template": {"spec": pod}}});
+        let patch = json!({"spec": {"template": {"metadata": {"labels": {crate::web::SPREAD: null}}, "spec": pod}}});
         self.kubectl(&["patch", "deployment", "web", "--type=merge", "--patch", &patch.to_string()]).await?;
         self.wait_for_rollout().await?;
         wait_for(PATIENCE, &format!("all back ends to be on {node}"), || async {

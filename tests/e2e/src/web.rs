@@ -19,6 +19,9 @@ use crate::release;
 /// The number of answers to check. Chosen: with three pods, one of them is missed once in a million times.
 const ANSWERS: usize = 40;
 
+/// The label of the pods of [`spread`].
+pub(crate) const SPREAD: &str = "spread";
+
 /// The ready pods of the back end, with their nodes.
 pub async fn ready_pods(ns: &TestNamespace<'_>) -> Result<BTreeMap<String, String>> {
     let api: Api<Pod> = Api::namespaced(ns.cluster().site.client(), ns.name());
@@ -48,11 +51,13 @@ pub async fn spread(ns: &TestNamespace<'_>) -> Result<()> {
     let patch = json!({"spec": {"ports": ports}}).to_string();
     ns.kubectl(&["patch", "service", "web", "--type=merge", "--patch", &patch]).await?;
 
-    let apart = json!([{"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "web"}}}]);
+    // Only pods with this label avoid each other. If a pod waits for the end of one that rejects it, the scheduler
+    // tries again only after 5 min (seen with Kubernetes 1.34).
+    let labels = json!({SPREAD: "true"});
+    let apart = json!([{"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": labels}}]);
     let affinity = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": apart}});
-    let template = json!({"spec": {"nodeSelector": null, "affinity": affinity}});
-    let strategy = json!({"rollingUpdate": {"maxUnavailable": "100%"}});
-    let patch = json!({"spec": {"replicas": nodes, "strategy": strategy, "template": template}}).to_string();
+    let template = json!({"metadata": {"labels": labels}, "spec": {"nodeSelector": null, "affinity": affinity}});
+    let patch = json!({"spec": {"replicas": nodes, "template": template}}).to_string();
     ns.kubectl(&["patch", "deployment", "web", "--type=merge", "--patch", &patch]).await?;
 
     ns.wait_for_rollout().await?;

@@ -204,7 +204,7 @@ async fn spread(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr) ->
 
 async fn requested(console: &mut Console, ns: &TestNamespace<'_>) -> Result<()> {
     console.step("A Service that requests an address");
-    console.print("spec.loadBalancerIP: 192.168.0.100");
+    console.print("The annotation ironlb.io/addresses requests 192.168.0.100. spec.loadBalancerIP works too.");
     let file = "layer2/service-fixed-address.yaml";
     let output = ns.apply_example(&checkout("examples").join(file)).await?;
     console.command(&format!("kubectl apply -f examples/{file}"), &output);
