@@ -41,7 +41,7 @@ memory_mb=$(awk '/^(MemTotal|SwapTotal):/ { sum += $2 } END { print int(sum / 10
 ((memory_mb >= 1500)) || lacks "1500 MB of memory or more. This machine has $memory_mb MB."
 
 # The measured size of a first build with all tests. Later builds replace its files.
-build_gb=5
+build_gb=3
 target=${CARGO_TARGET_DIR:-$PWD/target}
 if [[ ! -d $target/debug ]]; then
     parent=$target
