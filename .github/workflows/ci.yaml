@@ -60,6 +60,8 @@ jobs:
 
   macos:
     name: Plugin for macOS
+    # A release needs this workflow, but not this plugin.
+    continue-on-error: true
     runs-on: macos-15
     timeout-minutes: 60
     steps:
