@@ -35,6 +35,9 @@ needs 'nftables with NAT in the kernel.' \
 needs 'the kernel modules nft_numgen, nft_fib_ipv4, nft_reject and nft_dup_ipv4, for kube-proxy and connection draining.' \
     'nft "add table ip t; add chain ip t c { type filter hook input priority 0; }; add rule ip t c numgen random mod 2 0 fib daddr type local reject;
         add rule ip t c dup to 192.0.2.1"'
+needs 'Linux 5.13 and nftables 0.9.9 or later, for the tables of the speaker.' 'nft "add table ip t { flags owner; }"'
+# Only a dry run, because the lab loads this module itself and then resets what it changes.
+[[ -e /proc/sys/net/bridge ]] || modprobe --dry-run --quiet br_netfilter || lacks 'the kernel module br_netfilter.'
 
 # The demo's site alone uses 0.9 GB, and its files are in memory too (tests/lab/README.md).
 memory_mb=$(awk '/^(MemTotal|SwapTotal):/ { sum += $2 } END { print int(sum / 1024) }' /proc/meminfo)

@@ -81,7 +81,8 @@ pub fn helm(arguments: &[String]) -> Result<ExitCode> {
 /// Runs a command on a host and returns its exit code. Call it inside a site.
 pub fn on_host(host: &str, arguments: &[String]) -> Result<ExitCode> {
     let binaries = Binaries::find()?;
-    if node_directory(host).is_dir() {
+    // A router has such a directory too, but no kubelet.
+    if node_directory(host).join("kubelet.json").exists() {
         enter_pid_namespace(host)?;
         let mut command = Place::Node(host.to_owned()).command(arguments)?;
         let status = command.env("PATH", binaries.search_path()).status()?;
@@ -89,7 +90,9 @@ pub fn on_host(host: &str, arguments: &[String]) -> Result<ExitCode> {
     }
     let namespace = Netns::named(host);
     if !namespace.path().exists() {
-        bail!("no host {host}: nodes are n1, n2, ..., clients c1, ..., and there are {CONTROL_PLANE} and {SWITCH}");
+        bail!(
+            "no host {host}: nodes are n1, n2, ..., clients c1, ..., routers r1, ..., and there are {CONTROL_PLANE} and {SWITCH}"
+        );
     }
     setns(File::open(namespace.path())?, CloneFlags::CLONE_NEWNET)?;
     replace_process(with_kubeconfig(arguments, &binaries)?)
