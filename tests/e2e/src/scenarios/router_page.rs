@@ -1,5 +1,5 @@
-//! The objects of the quick start in `docs/bgp.md`, with the configurations of FRR and BIRD in `docs/routers.md`. Only
-//! the address and the name of the router are replaced.
+//! The BGP objects of `docs/bgp.md` and of the README, with the configurations of FRR and BIRD in `docs/routers.md`.
+//! Only the address and the name of the router are replaced.
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::names::condition;
@@ -28,7 +28,8 @@ pub const SCENARIO: Scenario = Scenario {
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     let page = Page::read("docs/routers.md")?;
-    for router in site.routers() {
+    let examples = [("docs/bgp.md", "## Quick start"), ("README.md", "## BGP")];
+    for (router, (example, section)) in site.routers().iter().zip(examples) {
         let (heading, name) =
             if router.software() == Software::Frr { ("## FRR", "bgpd.conf") } else { ("## BIRD", "bird.conf") };
         let own = |text: &str| text.replace(ROUTER, &router.ipv4().to_string());
@@ -38,7 +39,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         let named = format!("name: {}", fabric::peer_name(ns, router));
         std::fs::write(
             &objects,
-            own(Page::read("docs/bgp.md")?.block_after("## Quick start", "yaml")?).replace("name: router", &named),
+            own(Page::read(example)?.block_after(section, "yaml")?).replace("name: router", &named),
         )?;
         ns.apply_example(&objects).await?;
     }
