@@ -37,7 +37,7 @@ pub(crate) struct Past {
     /// For each LAN, only for 12 s: a node could not send. As a single witness, it waits for the broadcasts of the
     /// others.
     pub(crate) had_mute_node: [bool; 2],
-    /// The number of nodes whose links have lost frames since the last three minutes without a loss.
+    /// The number of nodes whose links have lost frames. Three minutes without any loss reset it.
     pub(crate) bad_links: usize,
 }
 

@@ -198,7 +198,8 @@ impl Run {
         if let Some(lan) = unmuted {
             self.unmuted_at[lan] = Some(self.cluster.millis());
         }
-        // No remark has reached a speaker whose only neighbor loses power before its next hello. So it waits like a mute one.
+        // If the only neighbor of a new speaker loses power before its next hello, the speaker never learns that it is
+        // heard. So it waits as if it could not send.
         let now = self.cluster.millis();
         if matches!(fault, Fault::Power(_, false)) && self.started_at.is_some_and(|at| now - at < 100) {
             self.unmuted_at = [Some(now); 2];
