@@ -1,7 +1,5 @@
 //! Properties for random claims at random times. Each property is also shown to find a broken version.
 
-use std::collections::BTreeSet;
-
 use ironlb_model::{IngressAddress, IpFamily};
 use proptest::prelude::*;
 use proptest::test_runner::Config;
@@ -57,19 +55,40 @@ fn no_new_service_gets_a_claimed_address(
     Ok(())
 }
 
-/// 2. No claim takes an address from a Service that keeps it without the claim.
+/// 2. No claim takes an address from a Service that keeps it without the claim, unless its user asks for another one.
+///    A claim that refuses one Service can leave room in a quota for that request.
 fn no_service_loses_an_address(planner: Planner, snapshot: &Snapshot, overlay: &Overlay) -> Result<(), String> {
-    let kept = |plan: Plan| -> BTreeSet<(ServiceId, IpAddr)> {
-        let of_one = |entry: ServiceVerdict| {
-            let kept = entry.verdict.vips.into_iter().filter(|vip| !vip.is_new);
-            kept.map(|vip| (entry.service.id.clone(), vip.address)).collect::<Vec<_>>()
-        };
-        plan.services.into_iter().flat_map(of_one).collect()
-    };
-    let (with, without) = (kept(planner(snapshot, overlay)), kept(plan(snapshot, &Overlay::default())));
-    match without.difference(&with).next() {
-        Some((id, address)) => Err(format!("{id} lost {address}")),
-        None => Ok(()),
+    let with_claims = planner(snapshot, overlay);
+    for ServiceVerdict { service, verdict } in planned(snapshot).services {
+        let vips = with_claims.verdict(&service.id).map_or(&[][..], |verdict| &verdict.vips);
+        for Vip { address, .. } in verdict.vips.iter().filter(|vip| !vip.is_new) {
+            let is_kept = vips.iter().any(|vip| !vip.is_new && vip.address == *address);
+            let is_moved_by_user = vips.iter().any(|vip| is_requested_move(snapshot, &service, *address, vip));
+            check(is_kept || is_moved_by_user, || format!("{} lost {address}", service.id))?;
+        }
+    }
+    Ok(())
+}
+
+/// True if `new` replaces `old` because the Service requests this address, or names an Eip that does not have `old`.
+fn is_requested_move(snapshot: &Snapshot, service: &Service, old: IpAddr, new: &Vip) -> bool {
+    let replaces = new.is_new && new.address != old && IpFamily::of(new.address) == IpFamily::of(old);
+    let named = service.wanted_eip.as_ref().and_then(|name| snapshot.eips.get(name));
+    let changes_eip = named.is_some_and(|eip| eip.spans(new.address) && !eip.spans(old));
+    replaces && (service.requested.contains(&new.address) || changes_eip)
+}
+
+#[test]
+fn claim_can_leave_quota_for_a_move_that_a_user_requests() {
+    let eips = [two(ConflictDetection::Enforce).quota(1), eip("b", "10.0.0.5-10.0.0.6")];
+    let older = service("n/a").requested(&["10.0.0.1"]);
+    let holder = || service("n/b").created(1).holds(&["10.0.0.5"]).with(|s| s.record = record(&["10.0.0.5"]));
+    let overlay = claimed(&["10.0.0.1"]);
+    for mover in [holder().requested(&["10.0.0.2"]), holder().eip("a")] {
+        let snapshot = snapshot(&eips, &[older.clone(), mover]);
+        assert_eq!(vips(&planned(&snapshot), "n/b"), ips(&["10.0.0.5"]));
+        assert_eq!(vips(&plan(&snapshot, &overlay), "n/b"), ips(&["10.0.0.2"]));
+        assert_eq!(no_service_loses_an_address(plan, &snapshot, &overlay), Ok(()));
     }
 }
 
