@@ -19,6 +19,8 @@ export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH):/usr/local/sbin:/u
 export CARGO_TERM_PROGRESS_WHEN ?= auto
 # Incremental compilation slows down a first build, and needs gigabytes. Set CARGO_INCREMENTAL=1 if you run make after each change.
 export CARGO_INCREMENTAL ?= 0
+# Property tests try the same cases each time, so that a commit passes everywhere or nowhere. `make soak` and the weekly workflow try new ones.
+export PROPTEST_RNG_SEED ?= 1
 # `make test-all KUBERNETES=1.31` chooses another version than the default (scripts/programs.sh).
 export KUBERNETES
 # After `sudo make`, root must own no build files in the clone of a user.
@@ -196,9 +198,10 @@ fuzz: prerequisites-fuzz ## fuzz BGP, BFD, ARP and NDP; FUZZ_SECONDS=60 for each
 RUNS ?= 3
 
 .PHONY: soak
+soak: NEW_SEED := $(shell date +%s)
 soak: prerequisites lab-bin monitoring-bin lab-images ## repeated and larger tests, for hours; RUNS=1 is shorter
 	@$(MAKE) fuzz FUZZ_SECONDS=600
-	@IRONLB_SOAK=1 PROPTEST_CASES=20000 $(PART) 'property tests, searches and simulations, many cases' \
+	@IRONLB_SOAK=1 PROPTEST_CASES=20000 PROPTEST_RNG_SEED=$(NEW_SEED) $(PART) 'property tests, searches and simulations, many cases, seed $(NEW_SEED)' \
 	    scripts/cargo-test.sh --config profile.dev.opt-level=2 --lib --bins --test '*' --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
 	@for run in $$(seq $(RUNS)); do \
 	    IRONLB_SOAK=1 $(PART) "the lab itself, run $$run" scripts/with-lab.sh scripts/parallel_tests.py tests/lab; \
