@@ -23,9 +23,12 @@ export CARGO_INCREMENTAL ?= 0
 export PROPTEST_RNG_SEED ?= 1
 # `make test-all KUBERNETES=1.31` chooses another version than the default (scripts/programs.sh).
 export KUBERNETES
+LAB_IMAGES = image/lab
 # After `sudo make`, root must own no build files in the clone of a user.
 ifdef SUDO_UID
 export CARGO_TARGET_DIR ?= $(CACHE)/target$(subst /,-,$(CURDIR))
+LAB_IMAGES = $(CARGO_TARGET_DIR)/image/lab
+export IRONLB_IMAGES ?= $(abspath $(LAB_IMAGES))
 endif
 # `make demo KEEP=1` does not remove the cluster.
 export KEEP
@@ -188,7 +191,7 @@ monitoring-bin:
 	@$(PART) 'schemas of Grafana and of the Prometheus operator' scripts/programs.sh monitoring
 
 lab-images: machine ## install what a site needs, and build the images of the lab
-	@$(PART) 'images for the lab' scripts/images.sh dev image/lab ironlb backend pause
+	@$(PART) 'images for the lab' scripts/images.sh dev '$(LAB_IMAGES)' ironlb backend pause
 
 .PHONY: fuzz
 fuzz: prerequisites-fuzz ## fuzz BGP, BFD, ARP and NDP; FUZZ_SECONDS=60 for each target
