@@ -87,7 +87,7 @@ fn small() -> impl Strategy<Value = IpAddr> {
 }
 
 fn small_range() -> impl Strategy<Value = AddressRange> {
-    (small(), small()).prop_filter_map("reversed", |(a, b)| AddressRange::new(a, b))
+    (small(), small()).prop_map(|(a, b)| AddressRange::new(a.min(b), a.max(b)).expect("one family, in order"))
 }
 
 /// The same pool as a plain set of addresses. The tests compare `Pool` with this set.
