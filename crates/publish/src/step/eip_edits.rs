@@ -170,11 +170,15 @@ impl TestCluster {
             let held: BTreeSet<IpAddr> = before.services[&service.id].addresses().collect();
             let now: BTreeSet<IpAddr> = service.addresses().collect();
             let named_now: BTreeSet<String> = names(service).map(str::to_owned).collect();
-            let spans =
-                |a: &IpAddr| names(service).filter_map(|name| before.eips.get(&name.into())).any(|e| e.spans(*a));
+            let named_eips = || names(service).filter_map(|name| before.eips.get(&name.into()));
+            let spans = |a: &IpAddr| named_eips().any(|e| e.spans(*a));
+            // An address that has left the spec of an Eip belongs to it as long as the status lists it.
+            let is_listed =
+                |a: &IpAddr| named_eips().any(|e| e.status.used.get(a).is_some_and(|ids| ids.contains(&service.id)));
             // When the user names other Eips, an address may move until it is in an Eip that the Service names.
             let may_move = |a: &IpAddr| {
-                !named_now.is_empty() && self.named_then.get(&(service.id.clone(), *a)) != Some(&named_now) && !spans(a)
+                let names_others = self.named_then.get(&(service.id.clone(), *a)) != Some(&named_now);
+                !named_now.is_empty() && names_others && !spans(a) && !is_listed(a)
             };
             for lost in held.difference(&now) {
                 check(may_move(lost), || format!("{} lost {lost} by an edit of an Eip", service.id))?;
@@ -238,6 +242,22 @@ fn property_finds_the_rule_of_earlier_versions() {
     assert!(
         finds(500, edits, |ops| run(using_the_label, &ops).is_err_and(|fault| fault.contains("by an edit of an Eip")))
     );
+}
+
+/// Eip a loses the address while the user changes the annotation from `a,b` to `a`. The status of the Eip still lists
+/// the address, so it stays. The later change back to `a,b` is a new request.
+#[test]
+fn address_in_the_status_of_a_named_eip_moves_only_after_the_next_request() {
+    let mut cluster = TestCluster::new(|_| {});
+    let holds = |cluster: &TestCluster| vips(&planned(&cluster.snapshot), "n/s2").contains(&ip("10.0.0.2"));
+    cluster.round().unwrap();
+    cluster.perform(&Op::Name { index: 2, named: 1 }).unwrap();
+    cluster.perform(&Op::Transfer { from: 0, to: 2, cells: 0b0100_0100, adds_first: false }).unwrap();
+    assert!(holds(&cluster));
+
+    cluster.perform(&Op::Name { index: 2, named: 3 }).unwrap();
+    assert_eq!(cluster.round(), Ok(()));
+    assert!(!holds(&cluster));
 }
 
 proptest! {
