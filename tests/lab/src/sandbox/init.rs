@@ -11,6 +11,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{SigSet, Signal};
+use nix::sys::stat::{Mode, umask};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stderr, dup2_stdin, dup2_stdout, sethostname};
 
@@ -23,6 +24,8 @@ pub(super) fn first_process() -> Result<()> {
     die_with_parent()?;
     // The signal mask of the supervisor was inherited. All processes inside would inherit it too.
     SigSet::all().thread_unblock()?;
+    // containerd unpacks images with this mask. With a stricter one, such as 027, only root could start their programs.
+    umask(Mode::S_IWGRP | Mode::S_IWOTH);
     // Read now: after the change of mounts, the kernel describes the old path.
     let this_command = std::env::current_exe()?;
     let id = std::env::var(INSIDE).context(INSIDE)?;

@@ -39,6 +39,7 @@ spec:
   template:
     metadata: {{labels: {{app: web}}}}
     spec:
+      securityContext: {{runAsUser: 65532}}
       containers:
       - name: web
         image: localhost/ironlb/backend:1

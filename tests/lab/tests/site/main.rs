@@ -14,6 +14,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use ironlb_lab::sandbox;
 use libtest_mimic::{Arguments, Trial};
+use nix::sys::stat::{Mode, umask};
 
 type Test = (&'static str, fn() -> Result<()>);
 
@@ -34,6 +35,8 @@ fn main() -> Result<ExitCode> {
         let outcome = parts::run_inside(part).inspect_err(|error| eprintln!("{part}: {error:#}"));
         return Ok(if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
+    // As on a hardened machine. The pods of the parts do not run as root, so they fail if a site inherits this mask.
+    umask(Mode::S_IRWXG | Mode::S_IRWXO);
     // On the main thread: a site ends with the thread that started it.
     let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
     let trials =
