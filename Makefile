@@ -26,7 +26,8 @@ export KUBERNETES
 LAB_IMAGES = image/lab
 # After `sudo make`, root must own no build files in the clone of a user.
 ifdef SUDO_UID
-export CARGO_TARGET_DIR ?= $(CACHE)/target$(subst /,-,$(CURDIR))
+# Without spaces, because the functions of make split a path there.
+export CARGO_TARGET_DIR ?= $(CACHE)/target$(subst $() ,-,$(subst /,-,$(CURDIR)))
 LAB_IMAGES = $(CARGO_TARGET_DIR)/image/lab
 export IRONLB_IMAGES ?= $(abspath $(LAB_IMAGES))
 endif
