@@ -261,7 +261,7 @@ site)
     # The lab uses Debian's paths, such as /usr/lib/frr.
     grep -qsE '^ID(_LIKE)?=.*(debian|ubuntu)' /etc/os-release || fail 'the lab needs Debian or Ubuntu' "$other_ways"
     # Their nftables and kernels lack features that the speaker uses.
-    ! grep -qsE '^VERSION_CODENAME=(buster|bullseye|bionic|focal)$' /etc/os-release || fail 'the lab needs Debian 12, Ubuntu 22.04, or later' "$other_ways"
+    ! grep -qsE '^(VERSION|UBUNTU|DEBIAN)_CODENAME=(buster|bullseye|bionic|focal)$' /etc/os-release || fail 'the lab needs Debian 12, Ubuntu 22.04, or later' "$other_ways"
     # The default version of Kubernetes is a download for amd64. scripts/programs.sh judges the other versions.
     [[ $(uname -m) == x86_64 || -n ${KUBERNETES:-} ]] || fail "the lab needs amd64, and this machine is $(uname -m)" "$other_ways"
     ;;
