@@ -24,8 +24,8 @@ jobs:
         with:
           persist-credentials: false
       - run: make toolchain check-programs check
-      # The default limit for a test program is longer than that of this job.
-      - run: TEST_TIMEOUT=20m scripts/cargo-test.sh
+      # The default limit for a test program is longer than that of this job. The seed is that of the Makefile.
+      - run: PROPTEST_RNG_SEED=1 TEST_TIMEOUT=20m scripts/cargo-test.sh
 
   test:
     name: Tests
