@@ -311,7 +311,7 @@ async fn fail_over(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr,
         console.fact(&format!("{failed} of {all} {what}, the last one {last} ms after the power cut"));
     }
     console.print("kube-proxy still lists the dead pod, so the new owner chooses among the living pods itself.");
-    console.print("Each speaker sends ten hellos a second. If three are missing and the node's kernel is silent, the node is dead.");
+    console.print("Each speaker sends 11 hellos a second. If three are missing and the node's kernel is silent, the node is dead.");
     handover::check_owners(&cut.recording, vip, &[old, new])?;
     console.fact(&format!("the capture shows first {old}, then {new}, never both"));
     console.print(&format!("The Speaker objects. {} wrote its object before the power cut:", cut.from.name()));
