@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ironlb_k8s::{Scope, Stores};
@@ -92,7 +93,7 @@ async fn watch_with_an_expired_version_lists_again_and_misses_nothing() -> Resul
     // etcd removes old versions, and the API server loses its cache because the process is killed.
     server.compact(last)?;
     server.signal("KILL")?;
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
     server.wait_until_ready().await?;
     link.restore();
 
@@ -143,6 +144,9 @@ async fn objects_are_out_of_date_until_a_list_follows_a_hang_or_a_restore() -> R
     let lists = stores.services.counters().lists.get();
     server.signal("STOP")?;
     let noticed = eventually("the hang noticed", || stores.out_of_date_since().is_some()).await;
+    // One failed watch makes the objects out of date earlier, and the first watch of a new CRD often gets a 429. The
+    // other watches list again only after 10 s without an answer (`CURRENT_FOR`), so the hang must last that long.
+    tokio::time::sleep(Duration::from_secs(10)).await;
     server.signal("CONT")?;
     noticed?;
     eventually("current objects after the hang", || stores.out_of_date_since().is_none()).await?;
