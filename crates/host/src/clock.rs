@@ -42,10 +42,15 @@ pub fn thread_cpu_time() -> Duration {
 
 /// Waits until `at`. If `at` is `None`, the wait never ends. Cancel-safe.
 ///
+/// A time in the past is ready at once, so a busy branch of a `select!` cannot starve it. Such a wait yields only when
+/// the task has used up its budget. A loop with slow steps must yield by itself.
+///
 /// Tokio's clock stops while the machine is suspended, so the wait may end late, but never early. Do not use this
 /// function for a deadline that protects other nodes.
 pub async fn sleep_until(at: Option<Timestamp>) {
     match at {
+        // Tokio's timer for a length of zero is pending at its first poll.
+        Some(at) if at <= now() => tokio::task::coop::consume_budget().await,
         Some(at) => tokio::time::sleep(at.since(now())).await,
         None => std::future::pending().await,
     }
@@ -61,5 +66,19 @@ mod tests {
         assert!(now() >= before && before > Timestamp::ZERO);
         // 2026-01-01: a machine without a clock would show 1970.
         assert!(wall_time() > WallTime(1_767_225_600));
+    }
+
+    #[tokio::test]
+    async fn a_time_in_the_past_is_ready_at_once() {
+        assert_eq!(futures::FutureExt::now_or_never(sleep_until(Some(now()))), Some(()));
+    }
+
+    #[tokio::test]
+    async fn a_loop_that_is_always_late_lets_other_tasks_run() {
+        let other = tokio::spawn(async {});
+        for _ in 0..1000 {
+            sleep_until(Some(Timestamp::ZERO)).await;
+        }
+        assert!(other.is_finished());
     }
 }

@@ -35,6 +35,9 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 /// other speakers are still read in time.
 const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(100)];
 
+/// The most batches of [`Lans::waiting`]. Chosen: a socket with the default buffer holds about 270 frames.
+const WAITING_BATCHES: u32 = 4;
+
 /// A host floods if it sends more hellos than this in a second. A speaker sends at most 500 replies.
 const FLOOD_OF_HELLOS: u32 = 600;
 
@@ -169,6 +172,21 @@ impl Lans {
         }
     }
 
+    /// Takes all frames that wait, also if they fill several batches. Only a flood leaves some unread.
+    pub async fn waiting(&mut self) -> Vec<Heard> {
+        let mut frames = Vec::new();
+        for _ in 0..WAITING_BATCHES {
+            if let Some(pause) = &mut self.pause {
+                pause.await;
+            }
+            frames.extend(std::iter::from_fn(|| self.heard_already()));
+            if self.pause.is_none() {
+                break;
+            }
+        }
+        frames
+    }
+
     fn poll_heard(&mut self, context: &mut Context<'_>) -> Poll<Heard> {
         loop {
             if let Some(pause) = &mut self.pause {
@@ -226,10 +244,6 @@ impl Lans {
         context: &mut Context<'_>,
     ) -> Option<Heard> {
         let sockets = self.sockets.get_mut(interface)?;
-        if sockets.hosts_until <= time {
-            sockets.hosts.clear();
-        }
-
         if let Some(payload) = sockets.hellos.read(context, &mut self.batch, parse_hello) {
             return Some(Heard::Hello { interface: interface.clone(), payload });
         }
@@ -237,6 +251,11 @@ impl Lans {
             if let Some((address, source)) = socket.read(context, &mut self.batch, parse_sender) {
                 return Some(Heard::Host { interface: interface.clone(), address, source });
             }
+        }
+
+        // Only empty sockets are closed, because an answer may have waited for a stalled thread.
+        if sockets.hosts_until <= time && self.batch < BATCH {
+            sockets.hosts.clear();
         }
         None
     }

@@ -198,11 +198,13 @@ impl RulesLoop {
                 () = clock::sleep_until(self.dead_nodes.probe_at()) => self.on_dead_node_probes_due().await,
                 () = clock::sleep_until(self.dead_nodes.update_at()) => self.load_rules().await,
                 () = clock::sleep_until(self.paths.checks.poll_timeout()) => self.on_path_probes_due().await,
-                heard = self.lans.heard() => self.on_frame(heard).await,
+                heard = self.lans.heard() => self.on_frames(vec![heard]).await,
             }
 
             self.stop_unused_probes();
             self.publish_status();
+            // With many changes, some branch is always ready. The task that asks kube-proxy runs in this thread too.
+            tokio::task::yield_now().await;
         }
     }
 
@@ -246,6 +248,7 @@ impl RulesLoop {
     }
 
     async fn on_node_probes_due(&mut self) {
+        self.read_waiting_frames().await;
         self.probe_at = clock::now() + NodeProbes::INTERVAL;
 
         let has_node_died = self.node_probes.next_round(&self.nodes_to_probe);
@@ -259,6 +262,7 @@ impl RulesLoop {
     }
 
     async fn on_dead_node_probes_due(&mut self) {
+        self.read_waiting_frames().await;
         let before = self.dead_nodes.outages();
         for (interface, address, to) in self.dead_nodes.next_probes(clock::now()) {
             probe(&mut self.lans, &interface, address, to);
@@ -275,16 +279,30 @@ impl RulesLoop {
         }
     }
 
-    async fn on_frame(&mut self, heard: Heard) {
-        let has_changed = match heard {
+    /// Call it before a probe counts as unanswered, because a load of the rules can take seconds.
+    async fn read_waiting_frames(&mut self) {
+        let frames = self.lans.waiting().await;
+        self.on_frames(frames).await;
+    }
+
+    async fn on_frames(&mut self, frames: Vec<Heard>) {
+        let mut has_changed = false;
+        for heard in frames {
+            has_changed |= self.hear(heard);
+        }
+        if has_changed {
+            self.load_rules().await;
+        }
+    }
+
+    /// Returns true if the rules must change.
+    fn hear(&mut self, heard: Heard) -> bool {
+        match heard {
             Heard::Hello { interface, .. } => self.dead_nodes.hear(&interface, None, clock::now()),
             Heard::Host { interface, address, source } => {
                 let has_returned = self.dead_nodes.hear(&interface, Some((address, source)), clock::now());
                 self.node_probes.hear(interface, address, source) || has_returned
             }
-        };
-        if has_changed {
-            self.load_rules().await;
         }
     }
 

@@ -568,6 +568,26 @@ fn speakers_and_answers_of_other_hosts_are_heard() {
     });
 }
 
+/// Otherwise a stalled speaker would count the probe as unanswered.
+#[test]
+fn an_answer_is_read_after_a_stall_and_behind_many_hellos() {
+    in_namespace("an_answer_is_read_after_a_stall_and_behind_many_hellos", |site| {
+        let (layer2, _observations) = site.start();
+        let station = site.station();
+        let mut lans = Lans::new(layer2.interfaces());
+        let hello = datagram::frame(STATION, NIC_MAC, Ipv4Addr::UNSPECIFIED, b"one").expect("a short payload");
+        site.runtime.block_on(async {
+            lans.probe(&nic(), &[(VIPS[0], MacAddr::BROADCAST)].into());
+            (0..150).for_each(|_| station.send_bytes(&hello));
+            station.send(&Packet::probe(NIC_MAC, VIPS[0]).answer(STATION));
+            // Longer than the sockets stay open after a probe.
+            std::thread::sleep(Duration::from_millis(3100));
+            let answer = Heard::Host { interface: nic(), address: VIPS[0], source: STATION };
+            assert!(lans.waiting().await.contains(&answer));
+        });
+    });
+}
+
 /// A unicast frame with this packet and this destination. `tag` is empty or an 802.1Q tag.
 fn unicast(packet: &Packet, to: MacAddr, tag: &[u8]) -> Vec<u8> {
     let frame = packet.frame_to(to);
