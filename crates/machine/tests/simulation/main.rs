@@ -31,7 +31,6 @@ use std::net::IpAddr;
 use ironlb_membership::RemarkKind;
 use ironlb_model::{NodeName, TrafficPolicy};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use cluster::{Bug, CLUSTER, Cluster, Fault};
 
@@ -546,13 +545,12 @@ fn calm(seed: u64, bug: Bug) -> Verdict {
 /// The number of cases of proptest without PROPTEST_CASES.
 const USUAL: u32 = 256;
 
-/// proptest reads PROPTEST_CASES, which `make soak` sets, and then tries new seeds. Other runs try the same seeds
-/// each time, so that a commit passes everywhere or nowhere. Chosen: 32 cases take less than a minute on a busy
-/// machine.
+/// proptest reads PROPTEST_CASES, which `make soak` sets, and PROPTEST_RNG_SEED. Chosen: 32 cases take less than a minute
+/// on a busy machine.
 fn config() -> ProptestConfig {
     // A smaller seed is no simpler case.
     let asked = ProptestConfig { max_shrink_iters: 0, ..ProptestConfig::default() };
-    if asked.cases == USUAL { ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..asked } } else { asked }
+    if asked.cases == USUAL { ProptestConfig { cases: 32, ..asked } } else { asked }
 }
 
 type Scenario = fn(u64, Bug) -> Verdict;
