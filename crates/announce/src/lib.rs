@@ -67,7 +67,9 @@ pub use memory::Memory;
 pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
-pub use rules::{ConnectionDraining, DeadNodes, LostNodes, NodeProbes, PathChecks, ProxyMode, RuleInputs, RulePlan};
+pub use rules::{
+    ConnectionDraining, DeadNodes, LostNodes, NodeProbes, ObservedPods, PathChecks, ProxyMode, RuleInputs, RulePlan,
+};
 pub use step::{Step, step};
 
 /// The cluster as a speaker sees it.

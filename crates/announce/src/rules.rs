@@ -3,6 +3,7 @@
 //! The rules cover all vips, also those of other nodes. So they are in place before a vip moves or a route changes.
 
 mod dead_nodes;
+mod observed_pods;
 mod paths;
 mod pod_failover;
 mod probes;
@@ -13,10 +14,11 @@ use std::net::IpAddr;
 
 use ironlb_model::{
     AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, NodeName, Outage, Pool, Prefix, Rejected,
-    Replies, RoutingNumbers, Rules, SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
+    Replies, RoutingNumbers, Rules, SpeakerReport, Timestamp, TrafficPolicy, is_link_local, is_subnet,
 };
 
 pub use self::dead_nodes::{DeadNodes, LostNodes};
+pub use self::observed_pods::ObservedPods;
 pub use self::paths::PathChecks;
 pub use self::probes::NodeProbes;
 use self::ring::Rings;
@@ -55,8 +57,11 @@ pub struct RuleInputs<'a> {
     pub snapshot: &'a Snapshot,
     /// False if the snapshot may be out of date.
     pub is_current: bool,
-    /// True if it is out of date, although that of another speaker is current.
-    pub is_behind: bool,
+    /// Set while it is out of date: when it was last current.
+    pub last_contact: Option<Timestamp>,
+    /// When kube-proxy last got a change from the API server. `None` if that is unknown. Only needed with
+    /// `last_contact`.
+    pub proxy_changed_at: Option<Timestamp>,
     pub step: &'a Step,
     /// The report of this node.
     pub report: &'a SpeakerReport,
@@ -83,7 +88,7 @@ pub struct RulePlan {
     pub too_many_nodes: Option<IpAddr>,
     /// The network plugin because of which this cordoned node keeps its vips.
     pub other_proxy: Option<&'static str>,
-    /// For each family with [`Rules::pod_failover`]: the nodes whose pods it avoids.
+    /// For each family with [`Rules::pod_failover`]: the nodes whose pods get no new connections.
     pub avoided: BTreeMap<IpFamily, BTreeMap<NodeName, Outage>>,
 }
 

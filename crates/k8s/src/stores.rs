@@ -20,7 +20,7 @@ use crate::watch::kind::{
     BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers, Summaries,
 };
 use crate::watch::store::Store;
-use crate::watch::{Relist, Watch};
+use crate::watch::{Relist, Watch, freshness};
 
 /// Which kinds a process watches. Services, Eips and Nodes are always watched.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -244,6 +244,15 @@ impl Stores {
     #[must_use]
     pub fn out_of_date_since(&self) -> Option<Timestamp> {
         self.contact.out_of_date_since(now())
+    }
+
+    /// Like [`Stores::out_of_date_since`], but not before the last change of a Service or an EndpointSlice. So
+    /// kube-proxy knows more than these stores if it has got a later change.
+    #[must_use]
+    pub fn last_contact(&self) -> Option<Timestamp> {
+        let of_services = self.services.with_freshness(|watch| watch.event_at);
+        let of_endpoints = self.endpoints.with_freshness(|watch| watch.event_at);
+        Some(freshness::last_contact(self.out_of_date_since()?, of_services.max(of_endpoints)))
     }
 
     /// How often etcd was seen to be restored from a backup. Versions from before a restore cannot be compared with

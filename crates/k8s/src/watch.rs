@@ -4,7 +4,7 @@
 //! `contact.rs` say whether the values are current.
 
 pub(crate) mod contact;
-mod freshness;
+pub(crate) mod freshness;
 pub mod kind;
 pub(crate) mod page;
 pub(crate) mod received;

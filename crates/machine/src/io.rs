@@ -33,6 +33,8 @@ pub struct LocalFacts {
     pub rules_pending: bool,
     /// When the watches were last known to be current. `None` while they are.
     pub stale_since: Option<Timestamp>,
+    /// See [`Decision::last_contact`].
+    pub last_contact: Option<Timestamp>,
     /// The time of day at [`Timestamp::ZERO`]. It changes when the clock is set.
     pub booted: WallTime,
 }
@@ -154,8 +156,8 @@ pub struct Decision {
     pub snapshot: Arc<Snapshot>,
     /// False if the objects may be out of date.
     pub is_current: bool,
-    /// True if the objects are out of date, although those of another speaker are current.
-    pub is_behind: bool,
+    /// Set while the objects are out of date: when they were last current, also if that was in an earlier speaker.
+    pub last_contact: Option<Timestamp>,
     /// The BGP plan, and the health checks for kube-proxy.
     pub step: Step,
     /// For each LAN: the other nodes whose hellos arrive.

@@ -36,10 +36,6 @@ const DECISION_AFTER_CLAIMS: Duration = Duration::from_secs(1);
 /// server has answered by then, and routers wait for 30 s for a speaker that restarts.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
-/// After this time without current objects, a speaker is behind those that have them. Chosen: speakers notice an outage
-/// of the API server within 10 s, and each at another time.
-const BEHIND_AFTER: Duration = Duration::from_secs(20);
-
 /// The wait after [`Input::AnswerFailed`]. Chosen: short, because vips are unreachable meanwhile.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -284,12 +280,6 @@ impl Speaker {
         if self.has_listed { self.facts.stale_since } else { is_late.then_some(self.started) }
     }
 
-    /// See [`Decision::is_behind`].
-    fn is_behind(&self) -> bool {
-        let is_old = self.stale_since().is_some_and(|since| self.now.since(since) >= BEHIND_AFTER);
-        is_old && self.members().any(|(_, health)| !health.is_stale())
-    }
-
     /// Updates what changes with the time alone.
     fn update_timed_state(&mut self) {
         if self.stale_since().is_some() {
@@ -329,9 +319,7 @@ impl Speaker {
         let reports = self.missing_hellos.values().map(|(kind, since)| *since + kind.reported_after());
         let start = (!self.has_listed).then(|| self.started + STALE_AFTER);
         let rules = if self.facts.rules_pending { self.rules_deadline } else { None };
-        let behind = self.stale_since().map(|since| since + BEHIND_AFTER);
-        let single =
-            [start, rules, behind, self.cluster_link.deadline(), self.conflicts.due(), self.planned_moves.deadline()];
+        let single = [start, rules, self.cluster_link.deadline(), self.conflicts.due(), self.planned_moves.deadline()];
         short_losses.chain(reports).chain(single.into_iter().flatten())
     }
 
@@ -388,7 +376,7 @@ impl Speaker {
         let decision = Decision {
             snapshot,
             is_current: self.current_since.is_some(),
-            is_behind: self.is_behind(),
+            last_contact: self.facts.last_contact,
             step,
             heard,
             lost: self.lost_nodes(),

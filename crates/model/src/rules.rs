@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use crate::{Pool, Port, Prefix};
 
@@ -26,7 +27,7 @@ pub struct Rules {
     pub rejected: Option<Rejected>,
     /// `None` if no vip has a usable gateway.
     pub replies: Option<Replies>,
-    /// `None` unless kube-proxy would choose a pod on a dead node.
+    /// `None` unless a Service has a pod on a node that is dead, or has just returned.
     pub pod_failover: Option<PodFailover>,
 }
 
@@ -48,19 +49,28 @@ pub struct FailoverPort {
     pub port: Port,
     /// True if a dead node has owned the vip. Its flows are then new to this node.
     pub has_moved: bool,
-    /// The pods for new connections, each with its own port. Not empty.
+    /// The pods for new connections, each with its own port. Empty if kube-proxy chooses, because it avoids the dead
+    /// pods too.
     pub living: Vec<SocketAddr>,
-    /// The pods on dead nodes. None of them is in `living`.
+    /// The pods on dead nodes. None of them is in `living`, and no outage is over.
     pub dead: Vec<(SocketAddr, Outage)>,
 }
 
 /// For how long a node has been dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outage {
+    /// The node answers again after a long outage. New connections still avoid its pods, because it may have rebooted.
+    Over,
     /// New connections avoid its pods. Open ones wait for its return.
     Short,
-    /// Open connections to its pods end, too.
+    /// Open connections to its pods end too, unless the pod has replied within [`Outage::LONG_AFTER`].
     Long,
+}
+
+impl Outage {
+    /// The silence after which open connections end. Chosen: longer than a link needs to come back or a virtual machine
+    /// to migrate, and shorter than the timeouts of most applications.
+    pub const LONG_AFTER: Duration = Duration::from_secs(10);
 }
 
 /// The marks that send replies through the gateways of Eips (`docs/design/return-path.md`).

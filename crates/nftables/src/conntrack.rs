@@ -3,19 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
-use ironlb_model::{IpFamily, Outage, PodFailover, Transport};
-use netlink_packet_core::{DefaultNla, NLM_F_ACK, NLM_F_DUMP, NetlinkBuffer, NetlinkMessage, NetlinkPayload, Nla as _};
+use ironlb_model::{IpFamily, Outage, PodFailover, Port, Transport};
+use netlink_packet_core::{DefaultNla, NLM_F_ACK, NLM_F_DUMP, NetlinkPayload, Nla as _};
 use netlink_packet_netfilter::conntrack::{
     ConntrackAttribute as Attribute, ConntrackMessage, ConntrackMessageType, IPTuple, ProtoTuple, Protocol, Status,
     Tuple,
 };
 use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner};
-use nix::sys::socket::{MsgFlags, recv, send};
+use nix::sys::socket::{MsgFlags, send};
 
-use crate::loaded::{LONGEST_REPLY, encode_request, open_socket};
+use crate::feature::{REPLYING, pod_element};
+use crate::loaded::{LONGEST_REPLY, LoadedTable, encode_request, open_socket, receive};
 use crate::rule::family_number;
 use crate::table::nested;
 
@@ -32,44 +33,47 @@ const CTA_FILTER_ORIG_FLAGS: u16 = 1;
 /// The filter compares the transport protocol (`nf_conntrack_netlink.c`, Linux 5.8).
 const FILTER_BY_PROTOCOL: u32 = 1 << 3;
 
+const DNS_PORT: u16 = 53;
+
 /// The UDP flows and unanswered SYNs of one family that must get another pod. No rule can do that, because NAT applies
 /// only to the first packet of a flow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadFlows {
     family: IpFamily,
-    /// By the address and port of the Service, and those of the pod.
-    scopes: BTreeMap<(Transport, SocketAddr, SocketAddr), Scope>,
+    /// By the vip and port of the Service, and the pod.
+    scopes: BTreeMap<(IpAddr, Port, SocketAddr), Scope>,
 }
 
-/// Which UDP flows to a dead pod are deleted. Each scope includes the one before it.
+/// Which flows to a dead pod are deleted. Each scope includes the one before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Scope {
-    /// Single exchanges, such as DNS queries. A later query from the same port would get the same pod.
-    Finished,
-    /// Also flows without a reply. They have followed their vip, and may have arrived before the table.
     Unanswered,
+    /// Also single exchanges. A later query from the same port would get the same pod.
+    Queries,
     All,
 }
 
 impl Scope {
-    fn of(outage: Outage, has_moved: bool) -> Self {
-        match outage {
-            Outage::Long => Self::All,
-            Outage::Short if has_moved => Self::Unanswered,
-            Outage::Short => Self::Finished,
+    fn of(port: Port, outage: Outage, has_moved: bool) -> Option<Self> {
+        if port.transport != Transport::Udp {
+            // An open TCP connection needs its entry for the reset, or for the return of the node.
+            Some(Self::Unanswered)
+        } else if outage == Outage::Long {
+            Some(Self::All)
+        } else if port.number == DNS_PORT {
+            // On other ports, conntrack cannot tell a query from the start of a session.
+            Some(Self::Queries)
+        } else {
+            // Flows that have followed their vip may have arrived before the table.
+            has_moved.then_some(Self::Unanswered)
         }
     }
 
-    /// Conntrack calls a UDP flow assured if it continues for 2 s after a reply.
-    fn includes(self, transport: Transport, status: Status) -> bool {
-        let is_answered = status.contains(Status::SeenReply);
-        if transport != Transport::Udp {
-            // An open TCP connection needs its entry for the reset, or for the return of the node.
-            return !is_answered;
-        }
+    fn includes(self, status: Status) -> bool {
         match self {
-            Self::Finished => is_answered && !status.contains(Status::Assured),
-            Self::Unanswered => !status.contains(Status::Assured),
+            Self::Unanswered => !status.contains(Status::SeenReply),
+            // Conntrack calls a UDP flow assured if it continues for 2 s after a reply.
+            Self::Queries => !status.contains(Status::Assured),
             Self::All => true,
         }
     }
@@ -81,12 +85,24 @@ impl DeadFlows {
     pub fn new(family: IpFamily, failover: &PodFailover) -> Self {
         let mut scopes = BTreeMap::new();
         for one in &failover.ports {
-            let service = SocketAddr::new(one.vip, one.port.number);
             for (pod, outage) in &one.dead {
-                scopes.insert((one.port.transport, service, *pod), Scope::of(*outage, one.has_moved));
+                if let Some(scope) = Scope::of(one.port, *outage, one.has_moved) {
+                    scopes.insert((one.vip, one.port, *pod), scope);
+                }
             }
         }
         Self { family, scopes }
+    }
+
+    /// These flows, except those to the pods from which `table` has seen a reply within [`Outage::LONG_AFTER`].
+    ///
+    /// # Errors
+    /// The table is not that of [`Feature::Pods`](crate::Feature::Pods), or the kernel has no memory.
+    pub fn without_replying_pods(&self, table: &LoadedTable) -> io::Result<Self> {
+        let replying = table.elements(REPLYING)?;
+        let mut flows = self.clone();
+        flows.scopes.retain(|(vip, port, pod), _| !replying.contains(&pod_element(*vip, *port, *pod)));
+        Ok(flows)
     }
 
     /// True if a deletion of these flows also deletes all flows of `other`.
@@ -103,7 +119,7 @@ impl DeadFlows {
     /// # Errors
     /// The administrator must act: the process lacks `NET_ADMIN`, or the kernel lacks `NF_CT_NETLINK`.
     pub fn delete(&self) -> io::Result<usize> {
-        let transports: BTreeSet<Transport> = self.scopes.keys().map(|(transport, ..)| *transport).collect();
+        let transports: BTreeSet<Transport> = self.scopes.keys().map(|(_, port, _)| port.transport).collect();
         transports.into_iter().map(|transport| self.delete_of(transport)).sum()
     }
 
@@ -137,7 +153,8 @@ impl DeadFlows {
             }
         }
         let (Some(service), Some(pod), Some(status)) = (service, pod, status) else { return false };
-        self.scopes.get(&(transport, service, pod)).is_some_and(|scope| scope.includes(transport, status))
+        let port = Port { transport, number: service.port() };
+        self.scopes.get(&(service.ip(), port, pod)).is_some_and(|scope| scope.includes(status))
     }
 
     /// Returns false if the entry is gone already. `entry` must have its original tuple: a request without a tuple
@@ -172,22 +189,6 @@ fn list_entries(transport: Transport) -> ConntrackMessage {
         attributes.push(DefaultNla::new(CTA_STATUS_MASK, Status::SeenReply.bits().to_be_bytes().into()));
     }
     ConntrackMessage::Other { message_type: ConntrackMessageType::Get.into(), attributes }
-}
-
-/// The messages of the next datagram. Fails if one of them is an error.
-fn receive(socket: &OwnedFd, buffer: &mut [u8]) -> io::Result<Vec<NetlinkPayload<NetfilterMessage>>> {
-    let length = recv(socket.as_raw_fd(), buffer, MsgFlags::empty())?;
-    let mut rest = &buffer[..length];
-    let mut messages = Vec::new();
-    while !rest.is_empty() {
-        let length = NetlinkBuffer::new_checked(rest).map_err(io::Error::other)?.length() as usize;
-        match NetlinkMessage::deserialize(rest).map_err(io::Error::other)?.payload {
-            NetlinkPayload::Error(error) if error.code.is_some() => return Err(error.to_io()),
-            payload => messages.push(payload),
-        }
-        rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
-    }
-    Ok(messages)
 }
 
 fn protocol(transport: Transport) -> Protocol {

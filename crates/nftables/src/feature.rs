@@ -1,7 +1,7 @@
 //! The chains and sets of each feature.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +57,14 @@ const SCTP: u8 = 132;
 
 /// The key for a port of a Service.
 const PORT_KEY: [Field; 3] = [Destination, Protocol, Field::Port];
+
+/// The keys for a pod of a Service's port, in the packets to and from that pod. They match after the DNAT of a request,
+/// and before a reply gets the address of the Service. The pod comes first, or `nft` cannot read its own listing.
+const TO_POD_KEY: [Field; 5] = [Destination, Field::Port, CtDestination, Protocol, CtPort];
+const FROM_POD_KEY: [Field; 5] = [Source, Field::SourcePort, CtDestination, Protocol, CtPort];
+
+/// The set of [`Feature::Pods`] with the pods that have replied, although their node counts as dead.
+pub(crate) const REPLYING: &str = "replying";
 
 /// The key of the map `hops`, which leads to the chain of a vip's ring.
 const HOP_KEY: [Field; 2] = [InInterface, Destination];
@@ -153,7 +161,8 @@ impl Feature {
 /// Does what kube-proxy does for a new connection, with the living pods only.
 fn add_pod_rules(table: &mut Table, PodFailover { masquerade_mark, ports }: &PodFailover) {
     let family = table.family;
-    table.add_set("ports", &PORT_KEY, SetKind::Plain, ports.iter().map(|one| port_element(&(one.vip, one.port))));
+    let chosen = ports.iter().filter(|one| !one.living.is_empty());
+    table.add_set("ports", &PORT_KEY, SetKind::Plain, chosen.map(|one| port_element(&(one.vip, one.port))));
     let affected = Rule::new(family).in_set(&PORT_KEY, "ports").in_set(&[InInterface], "external");
     let masquerade = affected.mark_packet(*masquerade_mark, *masquerade_mark);
     table.add_chain("prerouting", Some(BEFORE_KUBE_PROXY), [masquerade.goto("choose")]);
@@ -185,21 +194,29 @@ fn add_choice_chain(table: &mut Table, ports: &[FailoverPort]) {
 
 /// The conntrack entries stay, so an idle connection survives if its node returns.
 fn reset_dead_connections(table: &mut Table, ports: &[FailoverPort]) {
-    let mut elements = Vec::new();
-    for one in ports.iter().filter(|one| one.port.transport == Transport::Tcp) {
-        for (pod, _) in one.dead.iter().filter(|(_, outage)| *outage == Outage::Long) {
-            let (port, pod_port) = (one.port.number.to_be_bytes(), pod.port().to_be_bytes());
-            elements.push(Element::of(&[&octets(one.vip), &port, &octets(pod.ip()), &pod_port]));
+    let (mut observed, mut dead) = (Vec::new(), Vec::new());
+    for one in ports {
+        for (pod, outage) in &one.dead {
+            observed.push(pod_element(one.vip, one.port, *pod));
+            if *outage == Outage::Long && one.port.transport == Transport::Tcp {
+                dead.push(pod_element(one.vip, one.port, *pod));
+            }
         }
     }
+    table.add_set("observed", &FROM_POD_KEY, SetKind::Plain, observed);
+    table.add_set(REPLYING, &FROM_POD_KEY, SetKind::Dynamic(Outage::LONG_AFTER), []);
+    table.add_set("dead", &TO_POD_KEY, SetKind::Plain, dead);
 
-    // After NAT, the packet has the address and port of its pod. Before routing, because the route to it may be gone.
-    let key = [CtDestination, CtPort, Destination, Field::Port];
-    table.add_set("dead", &key, SetKind::Plain, elements);
+    // An ICMP error is no reply, and the resets of this node do not pass this hook.
+    let [tcp_reply, udp_reply] = [TCP, UDP].map(|protocol| {
+        let reply = Rule::new(table.family).is(Protocol, protocol).is(CtDirection, REPLY);
+        reply.in_set(&FROM_POD_KEY, "observed").remember(&FROM_POD_KEY, REPLYING)
+    });
     // A RST of the client passes, so that it closes the entry.
-    let from_client = tcp(table.family).flags(RST, 0).is(CtDirection, ORIGINAL);
-    let to_dead_pod = from_client.in_set(&key, "dead").in_set(&[InInterface], "external");
-    table.add_chain("translated", Some(AFTER_NAT), [to_dead_pod.reset()]);
+    let from_client = tcp(table.family).flags(RST, 0).is(CtDirection, ORIGINAL).in_set(&[InInterface], "external");
+    let to_dead_pod = from_client.in_set(&TO_POD_KEY, "dead").not_in_set(&TO_POD_KEY, REPLYING);
+    // Before routing, because the route to the pod may be gone.
+    table.add_chain("translated", Some(AFTER_NAT), [tcp_reply, udp_reply, to_dead_pod.reset()]);
 }
 
 fn add_gateway_rules(table: &mut Table, replies: &Replies) {
@@ -471,6 +488,11 @@ fn port_element((address, port): &(IpAddr, Port)) -> Element {
         Transport::Sctp => SCTP,
     };
     Element::of(&[&octets(*address), &[protocol], &port.number.to_be_bytes()])
+}
+
+/// The element for [`TO_POD_KEY`] and [`FROM_POD_KEY`].
+pub(crate) fn pod_element(vip: IpAddr, port: Port, pod: SocketAddr) -> Element {
+    Element::of(&[&octets(pod.ip()), &pod.port().to_be_bytes(), &port_element(&(vip, port)).key])
 }
 
 /// Adds the chain `sources`, which applies `answer` or drops the packet, as `loadBalancerSourceRanges` says. It has a

@@ -1,11 +1,13 @@
 //! A table in the kernel, and the netlink socket that owns it.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
 use netlink_packet_core::{
-    NLA_TYPE_MASK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload, Nla as _, NlasIterator,
+    NLA_TYPE_MASK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, NetlinkBuffer, NetlinkMessage,
+    NetlinkPayload, Nla as _, NlasIterator,
 };
 use netlink_packet_netfilter::nftables::{NfTablesMessage as Message, TableAttribute, TableFlags, TableMessage};
 use netlink_packet_netfilter::none::ControlMessage;
@@ -17,7 +19,7 @@ use nix::sys::socket::{
 
 use crate::feature::{PROBE_PORT, PROBES, SLOW_SETS};
 use crate::rule::{Object, family_number};
-use crate::table::{OBJECT_DATA, Table, flush_message, object_name};
+use crate::table::{Element, OBJECT_DATA, Table, listed_elements, object_name, whole_set};
 
 /// An error repeats the refused message, which has less than 64 KiB.
 pub(crate) const LONGEST_REPLY: usize = 65 * 1024;
@@ -64,7 +66,7 @@ impl LoadedTable {
         let mut batch = Vec::new();
         self.encode(ControlMessage::BatchBegin.into(), &mut batch);
         for set in SLOW_SETS {
-            self.encode(flush_message(&self.name, set).into(), &mut batch);
+            self.encode(Message::DeleteSetElement(whole_set(&self.name, set)).into(), &mut batch);
         }
         self.encode(ControlMessage::BatchEnd.into(), &mut batch);
         self.exchange(&batch).map(drop)
@@ -86,6 +88,32 @@ impl LoadedTable {
         data.emit_value(&mut bytes);
         let packets = NlasIterator::new(&bytes).map_while(Result::ok).find(|attribute| attribute.kind() == PACKETS)?;
         Some(u64::from_be_bytes(packets.value().try_into().ok()?))
+    }
+
+    /// The elements that a set has in the kernel now, without their values.
+    pub(crate) fn elements(&self, set: &str) -> io::Result<BTreeSet<Element>> {
+        // Older kernels show the elements of an owned table only to its owner.
+        let mut request = Vec::new();
+        self.encode(Message::GetSetElement(whole_set(&self.name, set)).into(), &mut request);
+        send(self.socket.as_raw_fd(), &request, MsgFlags::empty())?;
+
+        let mut buffer = vec![0; LONGEST_REPLY];
+        let elements = self.receive_elements(&mut buffer);
+        // After an error, the rest of the dump must not become the reply to the next request.
+        while recv(self.socket.as_raw_fd(), &mut buffer, MsgFlags::empty()).is_ok() {}
+        elements
+    }
+
+    fn receive_elements(&self, buffer: &mut [u8]) -> io::Result<BTreeSet<Element>> {
+        let mut elements = BTreeSet::new();
+        loop {
+            for reply in receive(&self.socket, buffer)? {
+                let NetlinkPayload::InnerMessage(message) = reply else { return Ok(elements) };
+                if let NetfilterMessageInner::NfTables(Message::NewSetElement(part)) = message.inner {
+                    elements.extend(listed_elements(part));
+                }
+            }
+        }
     }
 
     /// True if a firewall of this node would drop the packets that this table forwards to `vip`. They pass the output
@@ -116,10 +144,13 @@ impl LoadedTable {
 
     fn encode(&self, message: NetfilterMessageInner, bytes: &mut Vec<u8>) {
         // These flags have other meanings in other messages.
-        let creates = matches!(message, NetfilterMessageInner::NfTables(Message::NewRule(_) | Message::NewSet(_)));
+        let flags = match message {
+            NetfilterMessageInner::NfTables(Message::NewRule(_) | Message::NewSet(_)) => NLM_F_CREATE | NLM_F_APPEND,
+            NetfilterMessageInner::NfTables(Message::GetSetElement(_)) => NLM_F_DUMP,
+            _ => 0,
+        };
         let subsystem = u8::from(NetfilterSubsystem::NfTables).into();
         let header = NetfilterHeader::new(family_number(self.content.family).into(), 0, subsystem);
-        let flags = if creates { NLM_F_CREATE | NLM_F_APPEND } else { 0 };
         encode_request(NetfilterMessage::new(header, message), flags, bytes);
     }
 
@@ -159,6 +190,22 @@ pub(crate) fn encode_request(message: NetfilterMessage, flags: u16, bytes: &mut 
     let start = bytes.len();
     bytes.resize(start + message.buffer_len(), 0);
     message.serialize(&mut bytes[start..]);
+}
+
+/// The messages of the next datagram. Fails if one of them is an error.
+pub(crate) fn receive(socket: &OwnedFd, buffer: &mut [u8]) -> io::Result<Vec<NetlinkPayload<NetfilterMessage>>> {
+    let length = recv(socket.as_raw_fd(), buffer, MsgFlags::empty())?;
+    let mut rest = &buffer[..length];
+    let mut messages = Vec::new();
+    while !rest.is_empty() {
+        let length = NetlinkBuffer::new_checked(rest).map_err(io::Error::other)?.length() as usize;
+        match NetlinkMessage::deserialize(rest).map_err(io::Error::other)?.payload {
+            NetlinkPayload::Error(error) if error.code.is_some() => return Err(error.to_io()),
+            payload => messages.push(payload),
+        }
+        rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
+    }
+    Ok(messages)
 }
 
 /// Sends a datagram that the table counts in [`PROBES`] and drops, unless a firewall drops it first.

@@ -271,7 +271,7 @@ fn data_type(fields: &[Field], family: IpFamily) -> u32 {
         let field_type = match field {
             Field::InInterface | Field::OutInterface => 20,
             Field::Protocol => 12,
-            Field::Port | Field::CtPort => 13,
+            Field::Port | Field::SourcePort | Field::CtPort => 13,
             _ => by_family(family, 7, 8),
         };
         data_type = data_type << 6 | field_type;
@@ -283,10 +283,26 @@ fn data_length(fields: &[Field], family: IpFamily) -> u32 {
     fields.iter().map(|field| field.length(family).next_multiple_of(4)).sum()
 }
 
-/// Without a list of elements, this message deletes all of them.
-pub(crate) fn flush_message(table: &str, set: &str) -> Message {
-    let attributes = vec![SetElementList::Table(table.into()), SetElementList::Set(set.into())];
-    Message::DeleteSetElement(SetElementMessage { attributes })
+/// Without a list of elements, a message applies to all of them.
+pub(crate) fn whole_set(table: &str, set: &str) -> SetElementMessage {
+    SetElementMessage { attributes: vec![SetElementList::Table(table.into()), SetElementList::Set(set.into())] }
+}
+
+/// The elements in a message of the kernel, without their values.
+pub(crate) fn listed_elements(message: SetElementMessage) -> Vec<Element> {
+    let mut elements = Vec::new();
+    for list in message.attributes {
+        let SetElementList::Elements(list) = list else { continue };
+        for element in list {
+            let ListAttribute::Element(attributes) = element else { continue };
+            for attribute in attributes {
+                if let SetElementAttribute::Key(DataAttribute::Value(key)) = attribute {
+                    elements.push(Element::of(&[&key]));
+                }
+            }
+        }
+    }
+    elements
 }
 
 fn elements_message(table: &str, set: &str, elements: Vec<ListAttribute<SetElementAttribute>>) -> SetElementMessage {

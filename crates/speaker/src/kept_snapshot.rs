@@ -1,7 +1,7 @@
 //! The snapshot that a speaker keeps on its node. The next speaker uses it if the API server does not answer.
 //!
 //! ```text
-//! "ironlb snapshot\n" | format, version of ironlb | contents | checksum of all before, 8 bytes, little endian
+//! "ironlb snapshot\n" | format, version of ironlb | contents, time | checksum of all before, 8 bytes, little endian
 //! ```
 //!
 //! The content is `postcard`, which has no names of fields. So only the version that wrote a file can read it. That is
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use ironlb_announce::Snapshot;
 use ironlb_model::{
     BgpConf, BgpPeer, Eip, EipName, Endpoints, Node, NodeName, Password, Policy, Service, ServiceId, Settings,
-    SpeakerSummary, fnv, seeded_fnv,
+    SpeakerSummary, Timestamp, fnv, seeded_fnv,
 };
 use ironlb_telemetry::fields;
 use serde::{Deserialize, Serialize};
@@ -57,6 +57,8 @@ pub(crate) struct KeptSnapshot {
     openelb: Vec<String>,
     /// The passwords of BgpPeers, by the name of the Secret and the key.
     passwords: BTreeMap<(String, String), String>,
+    /// When the objects were last current. `None` while they are, but never in a snapshot that was read.
+    pub(crate) last_contact: Option<Timestamp>,
 }
 
 impl std::fmt::Debug for KeptSnapshot {
@@ -68,7 +70,11 @@ impl std::fmt::Debug for KeptSnapshot {
 
 impl KeptSnapshot {
     /// `password` returns the password under a key of a Secret. The values are shared, not copied.
-    pub(crate) fn of(snapshot: &Snapshot, password: impl Fn(&str, &str) -> Option<Arc<str>>) -> Self {
+    pub(crate) fn of(
+        snapshot: &Snapshot,
+        last_contact: Option<Timestamp>,
+        password: impl Fn(&str, &str) -> Option<Arc<str>>,
+    ) -> Self {
         let mut passwords = BTreeMap::new();
         for peering in snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()) {
             if let Some(Password::Secret { name, key }) = &peering.password
@@ -89,6 +95,7 @@ impl KeptSnapshot {
             policies: snapshot.policies.clone(),
             openelb: snapshot.openelb.clone(),
             passwords,
+            last_contact,
         }
     }
 
@@ -131,11 +138,11 @@ impl KeptSnapshot {
         self.passwords.get(&(secret.to_owned(), key.to_owned())).map(|password| password.as_str().into())
     }
 
-    pub(crate) fn write(&self, version: &str, out: &mut impl Write) -> io::Result<()> {
+    pub(crate) fn write(&self, version: &str, now: Timestamp, out: &mut impl Write) -> io::Result<()> {
         let mut out = Summing { out, sum: fnv([]) };
         out.write_all(MAGIC)?;
         postcard::to_io(&Header { format: FORMAT, version }, &mut out).map_err(io::Error::other)?;
-        postcard::to_io(self, &mut out).map_err(io::Error::other)?;
+        postcard::to_io(&(self, now), &mut out).map_err(io::Error::other)?;
         let sum = out.sum;
         out.write_all(&sum.to_le_bytes())
     }
@@ -153,8 +160,9 @@ impl KeptSnapshot {
             return Err(Unusable::OtherVersion(header.version.to_owned()));
         }
 
-        match postcard::take_from_bytes(contents) {
-            Ok((kept, [])) => Ok(kept),
+        match postcard::take_from_bytes::<(Self, Timestamp)>(contents) {
+            // The speaker may have lost the API server at any time after the write.
+            Ok(((kept, written_at), [])) => Ok(Self { last_contact: kept.last_contact.or(Some(written_at)), ..kept }),
             _ => Err(Unusable::Damaged),
         }
     }

@@ -33,6 +33,12 @@ const METRICS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 102
 /// In bytes. Chosen: on k3s, `/configz` also has the configuration of the kubelet, and needs about 6 KiB.
 const LONGEST_RESPONSE: u64 = 65_536;
 
+/// The same for `/metrics`. Chosen: the page of kube-proxy has 100 kB, and on k3s also has the metrics of the kubelet.
+const LONGEST_METRICS: u64 = 4 << 20;
+
+/// The time of day at which kube-proxy last got a change. It stands still at rest and without the API server.
+const LAST_CHANGE: &str = "kubeproxy_sync_proxy_rules_last_queued_timestamp_seconds";
+
 /// The time between two probes whether kube-proxy works, and the number of missing answers after which it does not.
 /// Chosen: an upgrade of kube-proxy changes nothing.
 const BETWEEN_CHECKS: Duration = Duration::from_secs(10);
@@ -206,6 +212,30 @@ async fn read_settings(within: Duration) -> Option<ProxySettings> {
     Some(ProxySettings { mode, masquerade_mark })
 }
 
+/// Reads after each `pause` when kube-proxy last got a change, as the time since 1970. The value is `None` if that is
+/// unknown, and unless `is_needed` is true, because the page is large.
+pub(crate) fn follow_last_change(
+    pause: Duration,
+    is_needed: impl Fn() -> bool + Send + 'static,
+) -> watch::Receiver<Option<Duration>> {
+    let (found, last) = watch::channel(None);
+    tokio::spawn(async move {
+        while timeout(pause, found.closed()).await.is_err() {
+            let page = if is_needed() { get_up_to(LONGEST_METRICS, METRICS, "/metrics", pause).await } else { None };
+            send_if_changed(&found, page.and_then(|(_, metrics)| last_change(&metrics)));
+        }
+    });
+    last
+}
+
+/// Reads the response of `/metrics`. Newer versions of kube-proxy have a series for each family.
+fn last_change(metrics: &str) -> Option<Duration> {
+    let series = metrics.lines().filter(|line| line.split(['{', ' ']).next() == Some(LAST_CHANGE));
+    let times = series.filter_map(|line| Duration::try_from_secs_f64(line.rsplit(' ').next()?.parse().ok()?).ok());
+    // A kube-proxy that has started without the API server shows 0, and keeps the rules of its predecessor.
+    times.max().filter(|time| !time.is_zero())
+}
+
 /// Reads the response of `/configz`. Each mode has its own setting.
 fn masquerade_mark(configuration: &str, mode: &str) -> Option<u32> {
     // The case of the names depends on the version of kube-proxy.
@@ -224,13 +254,17 @@ fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
 
 /// The status and the start of the body. `None` without a response.
 async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
+    get_up_to(LONGEST_RESPONSE, address, path, within).await
+}
+
+async fn get_up_to(bytes: u64, address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
     let response = async {
         let mut stream = TcpStream::connect(address).await?;
         // With HTTP/1.0, a long body is not split into chunks, and the server closes the connection.
         let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
         let mut response = String::new();
-        stream.take(LONGEST_RESPONSE).read_to_string(&mut response).await?;
+        stream.take(bytes).read_to_string(&mut response).await?;
         io::Result::Ok(response)
     };
     let response = timeout(within, response).await.ok()?.ok()?;
@@ -363,6 +397,20 @@ mod tests {
                 mark,
                 "{settings}"
             );
+        }
+    }
+
+    #[test]
+    fn the_last_change_is_that_of_any_family() {
+        for (series, seconds) in [
+            ("NAME{ip_family=\"IPv4\"} 1.798e+09\nNAME{ip_family=\"IPv6\"} 1.799e+09", Some(1_799_000_000)),
+            ("NAME 1.798e+09\nNAME_total 2e+09", Some(1_798_000_000)),
+            ("NAME 0", None),
+            ("NAME NaN\nNAME -1\nNAME 1e+300\nNAME", None),
+            ("", None),
+        ] {
+            let page = format!("# TYPE NAME gauge 7\n{series}\nup 1\n").replace("NAME", LAST_CHANGE);
+            assert_eq!(last_change(&page), seconds.map(Duration::from_secs), "{series}");
         }
     }
 

@@ -11,7 +11,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{ConnectionDraining, DeadNodes, GatewayProblem, NodeProbes, ProxyMode, RuleInputs, RulePlan};
+use ironlb_announce::{
+    ConnectionDraining, DeadNodes, GatewayProblem, NodeProbes, ObservedPods, ProxyMode, RuleInputs, RulePlan,
+};
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
@@ -70,7 +72,7 @@ pub(crate) struct RulesStatus {
     pub(crate) blocked_paths: BTreeSet<BlockedPath>,
     pub(crate) passed_request: Option<Timestamp>,
     pub(crate) missing: Option<(MissingRules, WallTime)>,
-    /// Set while pod failover is in effect: the dead nodes, and since when.
+    /// Set while new connections avoid the pods of other nodes: these nodes, and since when.
     pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
     is_enabled: bool,
     gateway_table_error: Option<String>,
@@ -142,6 +144,8 @@ struct RulesLoop {
     settings: RuleSettings,
     channels: Channels,
     proxy: watch::Receiver<ProxySettings>,
+    /// See [`kube_proxy::follow_last_change`].
+    proxy_change: watch::Receiver<Option<Duration>>,
     tables: Tables,
     routing: Routing,
     paths: PathProber,
@@ -149,6 +153,7 @@ struct RulesLoop {
     /// The sockets for `dead_nodes` and `node_probes`.
     lans: Lans,
     dead_nodes: DeadNodes,
+    observed_pods: ObservedPods,
     node_probes: NodeProbes,
     nodes_to_probe: BTreeSet<(InterfaceName, IpAddr)>,
     check_at: Timestamp,
@@ -161,18 +166,23 @@ struct RulesLoop {
 impl RulesLoop {
     async fn new(settings: RuleSettings, channels: Channels, tables: Tables, routing: Routing) -> Self {
         let proxy = kube_proxy::follow_settings(CHECK_INTERVAL).await;
+        let decisions = channels.decisions.clone();
+        let is_stale = move || decisions.borrow().as_ref().is_some_and(|decision| decision.last_contact.is_some());
+        let proxy_change = kube_proxy::follow_last_change(CHECK_INTERVAL, move || settings.pod_failover && is_stale());
         let status = channels.status.borrow().clone();
         let lans = Lans::new(channels.interfaces.clone());
         Self {
             settings,
             channels,
             proxy,
+            proxy_change,
             tables,
             routing,
             paths: PathProber::default(),
             status,
             lans,
             dead_nodes: DeadNodes::default(),
+            observed_pods: ObservedPods::default(),
             node_probes: NodeProbes::default(),
             nodes_to_probe: BTreeSet::new(),
             check_at: Timestamp::ZERO,
@@ -192,11 +202,13 @@ impl RulesLoop {
                     Err(_) => return self.routing.exit().await,
                 },
                 Ok(()) = self.proxy.changed() => self.load_rules().await,
+                Ok(()) = self.proxy_change.changed() => self.load_rules().await,
                 () = clock::sleep_until(self.remove_at) => self.on_removal_due(),
                 () = clock::sleep_until(Some(self.check_at)) => self.on_check_due().await,
                 () = clock::sleep_until(Some(self.probe_at)), if is_probing => self.on_node_probes_due().await,
                 () = clock::sleep_until(self.dead_nodes.probe_at()) => self.on_dead_node_probes_due().await,
                 () = clock::sleep_until(self.dead_nodes.update_at()) => self.load_rules().await,
+                () = clock::sleep_until(self.observed_pods.update_at()) => self.load_rules().await,
                 () = clock::sleep_until(self.paths.checks.poll_timeout()) => self.on_path_probes_due().await,
                 heard = self.lans.heard() => self.on_frames(vec![heard]).await,
             }
@@ -217,6 +229,7 @@ impl RulesLoop {
             self.remove_at = Some(clock::now() + KEPT_FOR);
             self.routing.stand_by();
             self.dead_nodes = DeadNodes::default();
+            self.observed_pods = ObservedPods::default();
             self.tables.end_pod_failover();
             self.status.set_avoided(BTreeMap::new());
         }
@@ -311,10 +324,12 @@ impl RulesLoop {
         let Some(decision) = self.channels.decisions.borrow().clone() else { return };
         let interfaces = Arc::clone(&self.channels.interfaces.borrow());
         let proxy = *self.proxy.borrow();
+        let proxy_change = *self.proxy_change.borrow();
         let inputs = RuleInputs {
             snapshot: &decision.snapshot,
             is_current: decision.is_current,
-            is_behind: decision.is_behind,
+            last_contact: decision.last_contact,
+            proxy_changed_at: proxy_change.map(|at| Timestamp::ZERO + at.saturating_sub(clock::boot_time())),
             step: &decision.step,
             report: &decision.report.shared,
             heard: &decision.heard,
@@ -333,8 +348,11 @@ impl RulesLoop {
         self.dead_nodes.update(&inputs, clock::now());
         let mut plan = inputs.plan();
         plan.add_pod_failover(&inputs, &self.dead_nodes);
+        self.observed_pods.spare_others(&mut plan.rules, clock::now());
         self.routing.load(&plan).await;
         self.tables.load(&mut plan.rules);
+        let loaded = plan.rules.iter().filter(|(family, _)| self.tables.has(**family, Feature::Pods));
+        self.observed_pods.set_loaded(loaded.map(|(_, rules)| rules), clock::now());
         if self.dead_nodes.take_new_death() {
             self.tables.forget_slow_pods();
         }
@@ -431,10 +449,13 @@ impl RulesStatus {
     fn set_avoided(&mut self, nodes: BTreeMap<NodeName, Outage>) {
         let (before, since) = self.avoided.take().unwrap_or_else(|| (BTreeMap::new(), clock::wall_time()));
         for node in before.keys().filter(|node| !nodes.contains_key(*node)) {
-            info!({ fields::NODE } = %node, "pod failover has ended for this node; kube-proxy chooses the pods again");
+            info!({ fields::NODE } = %node, "new connections no longer avoid the pods of this node");
         }
         for (node, outage) in nodes.iter().filter(|(node, outage)| before.get(*node) != Some(outage)) {
             match outage {
+                Outage::Over => {
+                    info!({ fields::NODE } = %node, "a dead node answers again; avoiding its pods until they may run");
+                }
                 Outage::Short => warn!({ fields::NODE } = %node, "a node is dead; new connections avoid its pods"),
                 Outage::Long => {
                     warn!({ fields::NODE } = %node, "a node has been dead for 10 s; ending the connections to its pods");

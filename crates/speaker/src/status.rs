@@ -282,8 +282,8 @@ fn unstable_hellos((cause, since): &(Instability, WallTime)) -> Condition {
 /// The message does not name the kind of outage, so that its change causes no write on each node.
 fn pod_failover((nodes, since): &(BTreeMap<NodeName, Outage>, WallTime)) -> Condition {
     let message = format!(
-        "new connections avoid the pods on {}, which this node cannot reach; open connections to these pods end after \
-         10 s",
+        "new connections avoid the pods on {}, which stopped answering this node; open connections end after 10 s \
+         without a reply",
         first_names(nodes.keys())
     );
     problem(Reason::PodFailoverActive, message, since)

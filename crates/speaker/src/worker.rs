@@ -143,6 +143,7 @@ impl Worker {
 
         // Before the snapshot, so that old objects never count as current.
         let stale_since = self.context.stores.out_of_date_since();
+        let last_contact = self.context.stores.last_contact();
         let listed = self.context.stores.snapshot_with_summaries(&self.context.settings);
         let is_listed = listed.is_some();
         if is_listed {
@@ -150,9 +151,10 @@ impl Worker {
         }
         let kept = self.context.kept.as_ref().map(|kept| kept.snapshot(&self.context.settings));
         let snapshot = listed.or(kept).map(Arc::new);
+        let last_contact = self.context.kept.as_ref().map_or(last_contact, |kept| kept.last_contact);
 
         self.refresh_routes(snapshot.as_deref(), now).await;
-        let facts = self.local_facts(stale_since);
+        let facts = self.local_facts(stale_since, last_contact);
         let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();
 
         // A send fails if the loop has ended, and `run` learns that from the jobs.
@@ -176,7 +178,7 @@ impl Worker {
         self.context.layer2.set_gateways(&gateways);
     }
 
-    fn local_facts(&mut self, stale_since: Option<Timestamp>) -> LocalFacts {
+    fn local_facts(&mut self, stale_since: Option<Timestamp>, last_contact: Option<Timestamp>) -> LocalFacts {
         let context = &mut self.context;
         let rules = context.rules.status.borrow().clone();
         LocalFacts {
@@ -193,6 +195,7 @@ impl Worker {
             proxy_serves: context.kube_proxy.serves(),
             kube_proxy: context.kube_proxy.works(),
             stale_since,
+            last_contact,
             booted: WallTime(clock::boot_time().as_secs().cast_signed()),
         }
     }
@@ -386,7 +389,9 @@ impl Worker {
         let uses_kept_snapshot = decision.report.staleness.is_some_and(|staleness| staleness.until.is_none());
         if !uses_kept_snapshot {
             let stores = &self.context.stores;
-            let snapshot = KeptSnapshot::of(&decision.snapshot, |name, key| stores.password(name, key).ok());
+            let snapshot = KeptSnapshot::of(&decision.snapshot, decision.last_contact, |name, key| {
+                stores.password(name, key).ok()
+            });
             files.push((Target::Snapshot, Content::Snapshot(Arc::new(snapshot))));
         }
         files

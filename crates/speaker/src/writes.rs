@@ -244,7 +244,7 @@ impl Places {
             }
             Content::Snapshot(kept) => {
                 let version = crate::version(self.commit);
-                self.write_file(SNAPSHOT, move |file| kept.write(&version, file)).await
+                self.write_file(SNAPSHOT, move |file| kept.write(&version, clock::now(), file)).await
             }
         }
     }

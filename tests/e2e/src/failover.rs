@@ -9,6 +9,7 @@ use ironlb_lab::probe::{INTERVAL, ONE_SYN, Probe, Report};
 use ironlb_lab::{Node, wait_for};
 
 use crate::cluster::{CLIENT, PATIENCE, TestCluster};
+use crate::manifests::QUERY_PORT;
 use crate::{owner, web};
 
 /// The number of answers before the power cut: 1 s.
@@ -58,7 +59,7 @@ pub async fn cut_power_of_owner<'a>(cluster: &'a TestCluster, vip: Ipv4Addr, nam
     let from = owner::of(cluster, vip).await?;
     let probe = cluster.probe(name, vip)?;
     let udp_log = cluster.record(&format!("{name}-udp.log"));
-    let udp = Probe::start_udp(INTERVAL, &cluster.site.netns(CLIENT), (vip, 80).into(), &udp_log, ONE_SYN)?;
+    let udp = Probe::start_udp(INTERVAL, &cluster.site.netns(CLIENT), (vip, QUERY_PORT).into(), &udp_log, ONE_SYN)?;
     wait_for(PATIENCE, "a second of answers before the cut", || async {
         Ok((probe.so_far().ok() >= STEADY).then_some(()))
     })

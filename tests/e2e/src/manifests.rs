@@ -40,10 +40,14 @@ spec:
     )
 }
 
-/// Adds UDP port 80 to the manifests of [`service`].
+/// The UDP port for single queries. On other ports, a query that reuses its source port can stay with a dead pod for 10 s.
+pub const QUERY_PORT: u16 = 53;
+
+/// Adds [`QUERY_PORT`] to the manifests of [`service`].
 #[must_use]
 pub fn with_udp(services: &str) -> String {
-    services.replace("ports: [", "ports: [{name: udp, protocol: UDP, port: 80, targetPort: 8080}, ")
+    services
+        .replace("ports: [", &format!("ports: [{{name: udp, protocol: UDP, port: {QUERY_PORT}, targetPort: 8080}}, "))
 }
 
 /// The back end of the examples with this number of pods.

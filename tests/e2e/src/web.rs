@@ -13,6 +13,7 @@ use kube::api::{Api, ListParams};
 use serde_json::json;
 
 use crate::cluster::{CLIENT, PATIENCE};
+use crate::manifests::QUERY_PORT;
 use crate::namespace::TestNamespace;
 use crate::release;
 
@@ -41,12 +42,12 @@ pub async fn none_is_terminating(ns: &TestNamespace<'_>) -> Result<()> {
     .await
 }
 
-/// Gives each node one pod of the Deployment, and Service `web` the UDP port 80 too. Waits until all nodes use both.
+/// Gives each node one pod of the Deployment, and Service `web` [`QUERY_PORT`] too. Waits until all nodes use both.
 pub async fn spread(ns: &TestNamespace<'_>) -> Result<()> {
     let nodes = ns.cluster().site.nodes().len();
     let ports = json!([
         {"name": "http", "port": 80, "targetPort": 8080},
-        {"name": "udp", "protocol": "UDP", "port": 80, "targetPort": 8080},
+        {"name": "udp", "protocol": "UDP", "port": QUERY_PORT, "targetPort": 8080},
     ]);
     let patch = json!({"spec": {"ports": ports}}).to_string();
     ns.kubectl(&["patch", "service", "web", "--type=merge", "--patch", &patch]).await?;
@@ -65,7 +66,7 @@ pub async fn spread(ns: &TestNamespace<'_>) -> Result<()> {
     every_node_forwards(ns, nodes).await
 }
 
-/// Waits for a series of TCP connections and UDP queries to port 80 of which none is late or lost. Chance can only delay
+/// Waits for a series of TCP connections and UDP queries of which none is late or lost. Chance can only delay
 /// such a series. With a dead pod among up to three, none has that luck.
 pub async fn all_are_answered(ns: &TestNamespace<'_>, vip: IpAddr) -> Result<()> {
     const SERIES: usize = 100;
@@ -74,7 +75,7 @@ pub async fn all_are_answered(ns: &TestNamespace<'_>, vip: IpAddr) -> Result<()>
     let [tcp_log, udp_log] = ["tcp.log", "udp.log"].map(|name| ns.cluster().record(&ns.record(name)));
     wait_for(PATIENCE, &format!("{SERIES} answers of {vip} in a row, by TCP and UDP"), || async {
         let tcp = attempts(Probe::start(&client, target, &tcp_log, TIMEOUT)?, SERIES);
-        let udp = attempts(Probe::start_udp(INTERVAL, &client, target, &udp_log, TIMEOUT)?, SERIES);
+        let udp = attempts(Probe::start_udp(INTERVAL, &client, (vip, QUERY_PORT).into(), &udp_log, TIMEOUT)?, SERIES);
         let (tcp, udp) = tokio::try_join!(tcp, udp)?;
         ensure!(tcp.failed() + udp.failed() == 0, "TCP {tcp}; UDP {udp}");
         Ok(Some(()))

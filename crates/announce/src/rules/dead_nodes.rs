@@ -7,17 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Interface, InterfaceName, LostHellos, MacAddr, Node, NodeName, Outage, ServiceId, Timestamp};
+use ironlb_model::{
+    Interface, InterfaceName, LostHellos, MacAddr, Node, NodeName, Outage, PodAddress, ServiceId, Timestamp,
+};
 
+use super::pod_failover::{self, PodsOnNode};
 use super::ring::is_on_link;
 use super::{ProxyMode, RuleInputs};
 
 /// The nodes whose hellos have stopped, each with the interfaces of this node on which they have.
 pub type LostNodes = BTreeMap<NodeName, BTreeMap<InterfaceName, LostHellos>>;
-
-/// The silence after which open connections end. Chosen: longer than a link needs to come back or a virtual machine to
-/// migrate, and shorter than the timeouts of most applications.
-const LONG_OUTAGE: Duration = Duration::from_secs(10);
 
 /// The time for an answer, and the shortest time between two probes of one node.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
@@ -39,9 +38,44 @@ const QUIET: Duration = Duration::from_millis(500);
 /// the speaker exits before the network stops.
 const WATCHED_FOR: Duration = Duration::from_mins(5);
 
-/// A Service stays affected for this long after its endpoints on the node have gone. Chosen: kube-proxy changes its
-/// rules once a second (`minSyncPeriod`).
+/// A node without a ready pod is probed this many times less often. Chosen: it can be off for weeks, and then gets one
+/// broadcast a second from all speakers together.
+const RARER_WITHOUT_READY_PODS: u32 = 8;
+
+/// The time in which kube-proxy follows a change that this speaker has seen. Chosen: it changes its rules once a second
+/// (`minSyncPeriod`).
 const KUBE_PROXY_FOLLOWS: Duration = Duration::from_secs(2);
+
+/// The longest time for which the pods of a node are avoided after its return. Chosen: a kubelet reports its pods 10 to
+/// 20 s after the network is up.
+const BOOTS_WITHIN: Duration = Duration::from_mins(1);
+
+/// The objects count for this long after the last contact, whatever kube-proxy knows. Chosen: if one of several API
+/// servers dies with the node, a speaker has found another one by then.
+const TRUSTED_FOR: Duration = Duration::from_secs(20);
+
+/// For which nodes the objects of this speaker are good enough to replace the choice of kube-proxy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Trust {
+    AllNodes,
+    /// kube-proxy may know more, so pod failover starts for no further node.
+    AvoidedNodes,
+    /// kube-proxy knows more. The addresses of the pods may belong to other pods now.
+    NoNode,
+}
+
+impl Trust {
+    fn of(inputs: &RuleInputs<'_>, now: Timestamp) -> Self {
+        let Some(last_contact) = inputs.last_contact.filter(|at| now.since(*at) >= TRUSTED_FOR) else {
+            return Self::AllNodes;
+        };
+        match inputs.proxy_changed_at {
+            Some(changed_at) if changed_at.since(last_contact) > KUBE_PROXY_FOLLOWS => Self::NoNode,
+            Some(_) => Self::AllNodes,
+            None => Self::AvoidedNodes,
+        }
+    }
+}
 
 /// How this node probes another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +120,7 @@ impl Silence {
         self.missed = self.missed.saturating_add(1);
         let since = *self.since.get_or_insert(probed_at);
         if self.missed >= MISSED {
-            let is_long = probed_at.since(since) >= LONG_OUTAGE;
+            let is_long = probed_at.since(since) >= Outage::LONG_AFTER;
             self.outage = Some(if is_long { Outage::Long } else { Outage::Short });
         }
     }
@@ -97,14 +131,40 @@ impl Silence {
     }
 }
 
+/// The pods of one Service on a suspect.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Pods {
+    listed: Vec<PodAddress>,
+    /// Until then, kube-proxy may choose a pod that does not run, although the node answers or no pod is ready.
+    avoided_until: Option<Timestamp>,
+}
+
+impl Pods {
+    fn any_ready(&self) -> bool {
+        self.listed.iter().any(|pod| pod.ready)
+    }
+
+    fn are_avoided(&self, is_node_dead: bool) -> bool {
+        self.avoided_until.is_some() || (is_node_dead && self.any_ready())
+    }
+
+    fn set_listed(&mut self, listed: Vec<PodAddress>, is_node_dead: bool, now: Timestamp) {
+        self.avoided_until.take_if(|until| *until <= now);
+        if listed != self.listed && self.are_avoided(is_node_dead) {
+            let followed_at = now + KUBE_PROXY_FOLLOWS;
+            self.avoided_until = Some(self.avoided_until.map_or(followed_at, |until| until.min(followed_at)));
+        }
+        self.listed = listed;
+    }
+}
+
 /// A node without hellos whose pods matter to this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Suspect {
     last_hello: u64,
     lost_at: Timestamp,
     target: Target,
-    /// The Services with pods on the node. After these endpoints have gone: until when kube-proxy may choose them.
-    services: BTreeMap<ServiceId, Option<Timestamp>>,
+    services: BTreeMap<ServiceId, Pods>,
     silence: Silence,
     /// The source of the node's last answer.
     mac: Option<MacAddr>,
@@ -115,9 +175,9 @@ struct Suspect {
 }
 
 impl Suspect {
-    fn new(target: Target, lost: &BTreeMap<InterfaceName, LostHellos>, now: Timestamp) -> Self {
+    fn new(target: Target, lost: &BTreeMap<InterfaceName, LostHellos>, has_answered: bool, now: Timestamp) -> Self {
         // The end of the hellos on another LAN says nothing about the path to the pods.
-        let is_dead = lost.get(&target.interface).is_some_and(|hellos| hellos.is_dead);
+        let is_dead = !has_answered && lost.get(&target.interface).is_some_and(|hellos| hellos.is_dead);
         let dead = Silence { outage: Some(Outage::Short), since: Some(now), ..Silence::default() };
         Self {
             last_hello: last_hello(lost),
@@ -131,9 +191,33 @@ impl Suspect {
         }
     }
 
-    fn set_services(&mut self, with_pods: BTreeSet<&ServiceId>, now: Timestamp) {
-        self.services.retain(|_, until| *until.get_or_insert(now + KUBE_PROXY_FOLLOWS) > now);
-        self.services.extend(with_pods.into_iter().map(|service| (service.clone(), None)));
+    fn is_dead(&self) -> bool {
+        self.silence.outage.is_some()
+    }
+
+    fn outage(&self) -> Option<Outage> {
+        let is_avoided = self.services.values().any(|pods| pods.avoided_until.is_some());
+        self.silence.outage.or(is_avoided.then_some(Outage::Over))
+    }
+
+    /// The time between two probes that are not urgent.
+    fn period(&self) -> Duration {
+        let has_ready_pod = self.services.values().any(Pods::any_ready);
+        self.target.period.saturating_mul(if has_ready_pod { 1 } else { RARER_WITHOUT_READY_PODS })
+    }
+
+    fn set_services(&mut self, mut listed: PodsOnNode<'_>, now: Timestamp) {
+        for service in listed.keys() {
+            self.services.entry((*service).clone()).or_default();
+        }
+        let is_dead = self.is_dead();
+        for (service, pods) in &mut self.services {
+            pods.set_listed(listed.remove(service).unwrap_or_default(), is_dead, now);
+        }
+        self.services.retain(|_, pods| !pods.listed.is_empty() || pods.avoided_until.is_some());
+
+        // A pod may have become ready.
+        self.probe_at = self.probe_at.map(|at| at.min(now + self.period()));
     }
 
     /// The addresses to probe now, each with the destination of its frame.
@@ -141,7 +225,7 @@ impl Suspect {
         let is_silent = self.silence.probed_at.is_some();
         self.silence.count_probe(self.host_heard_at);
         self.silence.probed_at = Some(now);
-        self.probe_at = Some(now + if self.silence.is_undecided() { ANSWER_WITHIN } else { self.target.period });
+        self.probe_at = Some(now + if self.silence.is_undecided() { ANSWER_WITHIN } else { self.period() });
 
         // After a probe without an answer, the node may have another MAC address.
         let mut probes = vec![(self.target.address, self.mac.take().unwrap_or(MacAddr::BROADCAST))];
@@ -154,7 +238,14 @@ impl Suspect {
     fn hear_answer(&mut self, source: MacAddr, now: Timestamp) {
         // Other frames of the node do not delay the next probe.
         if self.silence != Silence::default() {
-            self.probe_at = (now.since(self.lost_at) < WATCHED_FOR).then_some(now + self.target.period);
+            self.probe_at = (now.since(self.lost_at) < WATCHED_FOR).then_some(now + self.period());
+        }
+
+        // After a reboot, the kernel answers before the pods run.
+        if self.is_dead() && self.silence.since.is_some_and(|since| now.since(since) >= Outage::LONG_AFTER) {
+            for pods in self.services.values_mut().filter(|pods| pods.any_ready()) {
+                pods.avoided_until = Some(now + BOOTS_WITHIN);
+            }
         }
         self.silence = Silence::default();
         self.mac = Some(source);
@@ -167,6 +258,10 @@ pub struct DeadNodes {
     suspects: BTreeMap<NodeName, Suspect>,
     /// The last hello of each lost node, whether it is a suspect or not.
     lost: BTreeMap<NodeName, u64>,
+    /// The lost nodes that have answered since that hello. Membership does not correct its verdict about them.
+    answered: BTreeSet<NodeName>,
+    /// The end of [`TRUSTED_FOR`], until it has passed.
+    trusted_until: Option<Timestamp>,
     paused_until: Timestamp,
     has_new_death: bool,
 }
@@ -176,15 +271,19 @@ impl DeadNodes {
     pub fn update(&mut self, inputs: &RuleInputs<'_>, now: Timestamp) {
         let lost: BTreeMap<_, _> = inputs.lost.iter().map(|(node, lost)| (node.clone(), last_hello(lost))).collect();
         self.has_new_death |= lost.iter().any(|(node, hello)| self.lost.get(node) != Some(hello));
+        self.answered.retain(|node| self.lost.get(node) == lost.get(node));
         self.lost = lost;
 
         let mut before = std::mem::take(&mut self.suspects);
-        let may_act = inputs.proxy == ProxyMode::Netfilter && inputs.masquerade_mark.is_some() && !inputs.is_behind;
+        let trust = Trust::of(inputs, now);
+        self.trusted_until = inputs.last_contact.map(|at| at + TRUSTED_FOR).filter(|until| *until > now);
+        let may_act =
+            inputs.proxy == ProxyMode::Netfilter && inputs.masquerade_mark.is_some() && trust != Trust::NoNode;
         if !may_act || inputs.lost.is_empty() {
             return;
         }
 
-        let vips = inputs.vips_with_traffic();
+        let candidates = pod_failover::candidates(&inputs.vips_with_traffic());
         let external = inputs.external_interfaces();
         for (name, lost) in inputs.lost {
             let Some(node) = inputs.snapshot.nodes.get(name) else { continue };
@@ -192,10 +291,11 @@ impl DeadNodes {
 
             let mut suspect = match before.remove(name) {
                 Some(known) if known.last_hello == last_hello(lost) => Suspect { target, ..known },
-                _ => Suspect::new(target, lost, now),
+                _ if trust == Trust::AllNodes => Suspect::new(target, lost, self.answered.contains(name), now),
+                _ => continue,
             };
-            suspect.set_services(super::pod_failover::services_with_pods_on(name, &vips), now);
-            if !suspect.services.is_empty() {
+            suspect.set_services(pod_failover::pods_on(name, &candidates), now);
+            if !suspect.services.is_empty() && (trust == Trust::AllNodes || suspect.outage().is_some()) {
                 self.suspects.insert(name.clone(), suspect);
             }
         }
@@ -216,7 +316,8 @@ impl DeadNodes {
     /// When to call [`DeadNodes::update`] without a new decision.
     #[must_use]
     pub fn update_at(&self) -> Option<Timestamp> {
-        self.suspects.values().flat_map(|suspect| suspect.services.values()).flatten().min().copied()
+        let services = self.suspects.values().flat_map(|suspect| suspect.services.values());
+        services.filter_map(|pods| pods.avoided_until).chain(self.trusted_until).min()
     }
 
     /// The probes for the node that has waited longest, each with the destination of its frame. [`DeadNodes::outages`]
@@ -226,42 +327,56 @@ impl DeadNodes {
         let Some(suspect) = due.min_by_key(|suspect| suspect.probe_at) else { return Vec::new() };
         self.paused_until = now + BETWEEN_PROBES;
 
-        let was_alive = suspect.silence.outage.is_none();
+        let was_alive = !suspect.is_dead();
         let probes = suspect.probe(now);
-        self.has_new_death |= was_alive && suspect.silence.outage.is_some();
+        self.has_new_death |= was_alive && suspect.is_dead();
         probes.into_iter().map(|(address, to)| (suspect.target.interface.clone(), address, to)).collect()
     }
 
     /// Records a frame of any host. `sender` is set for ARP and NDP. Returns true if the rules must change.
     pub fn hear(&mut self, interface: &InterfaceName, sender: Option<(IpAddr, MacAddr)>, now: Timestamp) -> bool {
         let mut has_returned = false;
-        for suspect in self.suspects.values_mut().filter(|suspect| suspect.target.interface == *interface) {
+        for (node, suspect) in self.suspects.iter_mut().filter(|(_, suspect)| suspect.target.interface == *interface) {
             suspect.host_heard_at = Some(now);
             if let Some((address, source)) = sender
                 && address == suspect.target.address
             {
-                has_returned |= suspect.silence.outage.is_some();
+                has_returned |= suspect.is_dead();
                 suspect.hear_answer(source, now);
+                self.answered.insert(node.clone());
             }
         }
         has_returned
     }
 
-    /// The dead nodes.
+    /// The nodes that are dead, or whose pods are still avoided.
     #[must_use]
     pub fn outages(&self) -> BTreeMap<NodeName, Outage> {
-        self.suspects.iter().filter_map(|(node, suspect)| Some((node.clone(), suspect.silence.outage?))).collect()
+        self.suspects.iter().filter_map(|(node, suspect)| Some((node.clone(), suspect.outage()?))).collect()
     }
 
-    /// True if this Service has a usable pod on the node.
-    pub(super) fn has_pods_on(&self, node: &NodeName, service: &ServiceId) -> bool {
-        self.suspects.get(node).is_some_and(|suspect| suspect.services.get(service) == Some(&None))
+    /// The part of [`DeadNodes::outages`] that matters to this Service.
+    pub(super) fn outages_for(&self, service: &ServiceId) -> ServiceOutages<'_> {
+        let mut outages = ServiceOutages::default();
+        for (node, suspect) in &self.suspects {
+            let Some(pods) = suspect.services.get(service) else { continue };
+            if let Some(outage) = suspect.silence.outage {
+                outages.dead.insert(node, outage);
+            }
+            if pods.are_avoided(suspect.is_dead()) {
+                outages.avoided.insert(node, suspect.silence.outage.unwrap_or(Outage::Over));
+            }
+        }
+        outages
     }
+}
 
-    /// True if this Service has just lost its last usable pod on the node, and kube-proxy may still choose it.
-    pub(super) fn had_pods_on(&self, node: &NodeName, service: &ServiceId) -> bool {
-        self.suspects.get(node).is_some_and(|suspect| suspect.services.get(service).is_some_and(Option::is_some))
-    }
+/// The nodes with pods of one Service that clients cannot use.
+#[derive(Debug, Default)]
+pub(super) struct ServiceOutages<'a> {
+    pub(super) dead: BTreeMap<&'a NodeName, Outage>,
+    /// The nodes to which kube-proxy may send new connections, and ironlb must not.
+    pub(super) avoided: BTreeMap<&'a NodeName, Outage>,
 }
 
 fn last_hello(lost: &BTreeMap<InterfaceName, LostHellos>) -> u64 {

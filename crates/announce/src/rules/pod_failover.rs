@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ironlb_model::{
-    Endpoints, FailoverPort, IpFamily, NamespaceName, NodeName, Outage, PodFailover, Port, Service, ServiceId,
+    Endpoints, FailoverPort, IpFamily, NamespaceName, NodeName, PodAddress, PodFailover, Port, Service, ServiceId,
     TrafficPolicy, Transport,
 };
 
+use super::dead_nodes::ServiceOutages;
 use super::{DeadNodes, MAX_ELEMENTS, RuleInputs, RulePlan};
 use crate::Snapshot;
 use crate::vips::Vip;
@@ -17,9 +18,12 @@ use crate::vips::Vip;
 /// could be overloaded. Chosen: with so many pods, one node seldom has a large share.
 const MAX_PODS: usize = 256;
 
+/// The pods of each Service on one node, in any state. Sorted.
+pub(super) type PodsOnNode<'a> = BTreeMap<&'a ServiceId, Vec<PodAddress>>;
+
 /// A Service on one vip for which kube-proxy chooses at random among all ready pods.
 #[derive(Debug, Clone, Copy)]
-struct Candidate<'a> {
+pub(super) struct Candidate<'a> {
     vip: IpAddr,
     service: &'a Service,
     endpoints: &'a Endpoints,
@@ -41,16 +45,25 @@ impl RuleInputs<'_> {
     }
 }
 
-/// The Services for which kube-proxy can choose a pod on this node, and ironlb could choose another one.
-pub(super) fn services_with_pods_on<'a>(node: &NodeName, vips: &[Vip<'a>]) -> BTreeSet<&'a ServiceId> {
-    let on_node = candidates(vips).filter(|one| one.endpoints.usable_on(node, IpFamily::of(one.vip)));
-    on_node.map(|one| &one.service.id).collect()
+pub(super) fn pods_on<'a>(node: &NodeName, candidates: &[Candidate<'a>]) -> PodsOnNode<'a> {
+    let mut by_service = PodsOnNode::new();
+    for one in candidates.iter().filter(|one| one.endpoints.any_on(node)) {
+        let pods = one.endpoints.targets().iter().flat_map(|slice| &slice.pods);
+        let pods = pods.filter(|pod| pod.node.as_ref() == Some(node) && pod.address.is_ipv4() == one.vip.is_ipv4());
+        by_service.entry(&one.service.id).or_default().extend(pods.cloned());
+    }
+    // A change of the pods on other nodes can change the order of the slices.
+    by_service.values_mut().for_each(|pods| pods.sort());
+    by_service
 }
 
-fn candidates<'a>(vips: &[Vip<'a>]) -> impl Iterator<Item = Candidate<'a>> {
-    vips.iter().flat_map(|vip| {
-        vip.served.iter().filter_map(|&(service, endpoints)| Candidate::new(vip.address, service, endpoints?))
-    })
+pub(super) fn candidates<'a>(vips: &[Vip<'a>]) -> Vec<Candidate<'a>> {
+    let mut candidates = Vec::new();
+    for vip in vips {
+        let served = vip.served.iter();
+        candidates.extend(served.filter_map(|&(service, endpoints)| Candidate::new(vip.address, service, endpoints?)));
+    }
+    candidates
 }
 
 impl RulePlan {
@@ -62,22 +75,25 @@ impl RulePlan {
             return;
         }
 
-        let vips = inputs.vips_with_traffic();
+        let mut affected = candidates(&inputs.vips_with_traffic());
+        affected.retain(|one| {
+            let ServiceOutages { dead, avoided } = dead.outages_for(&one.service.id);
+            !dead.is_empty() || !avoided.is_empty()
+        });
         let contested = contested_ports(inputs.snapshot);
         let of_dead_owners = inputs.step.owners.all().filter(|(_, owner)| outages.contains_key(*owner));
         let moved: BTreeSet<IpAddr> = of_dead_owners.map(|(vip, _)| vip).collect();
         for (family, rules) in &mut self.rules {
-            let of_family = candidates(&vips).filter(|one| IpFamily::of(one.vip) == *family);
-            let affected = of_family.filter(|one| outages.keys().any(|node| one.is_affected_by(node, dead)));
+            let of_family = affected.iter().copied().filter(|one| IpFamily::of(one.vip) == *family);
 
             let mut ports = Vec::new();
-            for one in within_limit(affected.collect()) {
-                let mut of_service = one.ports(&outages, dead, moved.contains(&one.vip));
+            for one in within_limit(of_family.collect()) {
+                let outages = dead.outages_for(&one.service.id);
+                let mut of_service = one.ports(&outages, moved.contains(&one.vip));
                 of_service.retain(|port| !contested.contains(&(port.vip, port.port)));
-                if !of_service.is_empty() {
-                    let avoided = outages.iter().filter(|(node, _)| one.is_affected_by(node, dead));
-                    let of_family = self.avoided.entry(*family).or_default();
-                    of_family.extend(avoided.map(|(node, outage)| (node.clone(), *outage)));
+                if of_service.iter().any(|port| !port.living.is_empty()) {
+                    let avoided = outages.avoided.into_iter().map(|(node, outage)| (node.clone(), outage));
+                    self.avoided.entry(*family).or_default().extend(avoided);
                 }
                 ports.append(&mut of_service);
             }
@@ -101,29 +117,23 @@ impl<'a> Candidate<'a> {
         (1..=MAX_PODS).contains(&pods).then(|| Self { vip, service, endpoints, size: pods * service.ports.len() })
     }
 
-    fn is_affected_by(&self, node: &NodeName, dead: &DeadNodes) -> bool {
-        dead.has_pods_on(node, &self.service.id) || dead.had_pods_on(node, &self.service.id)
-    }
-
-    /// The ports for which kube-proxy may choose a dead pod, and a living one is left.
-    fn ports(&self, outages: &BTreeMap<NodeName, Outage>, dead: &DeadNodes, has_moved: bool) -> Vec<FailoverPort> {
-        // The slices may no longer show which ports these pods had.
-        let has_just_lost_pods = outages.keys().any(|node| dead.had_pods_on(node, &self.service.id));
+    fn ports(&self, outages: &ServiceOutages<'_>, has_moved: bool) -> Vec<FailoverPort> {
         let ports = self.service.ports.iter().filter(|port| port.transport != Transport::Sctp);
-        let ports = ports.map(|port| self.pods_of(*port, outages, has_moved));
-        ports.filter(|port| !port.living.is_empty() && (has_just_lost_pods || !port.dead.is_empty())).collect()
+        ports.filter_map(|port| self.pods_of(*port, outages, has_moved)).collect()
     }
 
-    fn pods_of(&self, port: Port, outages: &BTreeMap<NodeName, Outage>, has_moved: bool) -> FailoverPort {
-        let mut living = BTreeSet::new();
-        let mut dead = BTreeMap::new();
+    /// `None` if this port needs no rule, or has no living pod.
+    fn pods_of(&self, port: Port, outages: &ServiceOutages<'_>, has_moved: bool) -> Option<FailoverPort> {
+        let (mut living, mut returned, mut dead) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
         for slice in self.endpoints.targets() {
             let Some(number) = slice.target_port(self.service.port_name(port), port.transport) else { continue };
             for pod in slice.pods.iter().filter(|pod| pod.address.is_ipv4() == self.vip.is_ipv4()) {
                 let target = SocketAddr::new(pod.address, number);
-                if let Some(outage) = pod.node.as_ref().and_then(|node| outages.get(node)) {
+                if let Some(outage) = pod.node.as_ref().and_then(|node| outages.dead.get(node)) {
                     // A pod that is not ready can still have open connections.
                     dead.insert(target, *outage);
+                } else if pod.ready && pod.node.as_ref().is_some_and(|node| outages.avoided.contains_key(node)) {
+                    returned.insert(target);
                 } else if pod.ready {
                     living.insert(target);
                 }
@@ -131,14 +141,18 @@ impl<'a> Candidate<'a> {
         }
 
         // A new pod can have the address of a dead one.
-        dead.retain(|target, _| !living.contains(target));
-        FailoverPort {
-            vip: self.vip,
-            port,
-            has_moved,
-            living: living.into_iter().collect(),
-            dead: dead.into_iter().collect(),
+        dead.retain(|target, _| !living.contains(target) && !returned.contains(target));
+        // A pod that may not run yet is better than a dead one.
+        if living.is_empty() && !dead.is_empty() {
+            living = returned;
         }
+
+        let chooses = !outages.avoided.is_empty();
+        if living.is_empty() || (!chooses && dead.is_empty()) {
+            return None;
+        }
+        let living = if chooses { living.into_iter().collect() } else { Vec::new() };
+        Some(FailoverPort { vip: self.vip, port, has_moved, living, dead: dead.into_iter().collect() })
     }
 }
 

@@ -80,7 +80,8 @@ impl Node0 {
         RuleInputs {
             snapshot,
             is_current,
-            is_behind: false,
+            last_contact: None,
+            proxy_changed_at: None,
             lost: const { &BTreeMap::new() },
             masquerade_mark: Some(0x4000),
             step,

@@ -21,16 +21,18 @@ pub(crate) struct Freshness {
     lost_at: Option<Timestamp>,
     needs_list: bool,
     listed_at: Timestamp,
+    /// The arrival of the last change.
+    pub(crate) event_at: Timestamp,
 }
 
 impl Freshness {
     pub(crate) fn new(now: Timestamp) -> Self {
-        Self { lost_at: Some(now), needs_list: true, listed_at: Timestamp::ZERO }
+        Self { lost_at: Some(now), needs_list: true, listed_at: Timestamp::ZERO, event_at: Timestamp::ZERO }
     }
 
     /// A list is complete.
     pub(crate) fn record_list(&mut self, now: Timestamp) {
-        *self = Self { lost_at: None, needs_list: false, listed_at: now };
+        *self = Self { lost_at: None, needs_list: false, listed_at: now, ..*self };
     }
 
     /// The watch no longer follows changes. A silent connection is noticed up to [`REQUEST_TIMEOUT`] late.
@@ -62,6 +64,12 @@ impl Freshness {
     pub(crate) fn out_of_date_since(&self, now: Timestamp) -> Option<Timestamp> {
         self.lost_at.filter(|at| self.needs_list || now.since(*at) > CURRENT_FOR)
     }
+}
+
+/// The last contact of objects that are out of date. That date is some seconds early, so a change that has arrived just
+/// after it corrects it. A later change shows only that one watch still works.
+pub(crate) fn last_contact(out_of_date_since: Timestamp, event_at: Timestamp) -> Timestamp {
+    event_at.clamp(out_of_date_since, out_of_date_since + CURRENT_FOR)
 }
 
 /// A time in which the watches may have missed changes. Only a later list ends the doubt.
@@ -154,6 +162,11 @@ mod tests {
             watch.doubt(doubt);
             assert_eq!((watch.out_of_date_since(at(135)), watch.needs_list()), (since, since.is_some()));
         }
+    }
+
+    #[test]
+    fn only_a_change_just_after_the_last_read_is_a_later_contact() {
+        assert_eq!([50, 104, 500].map(|event| last_contact(at(100), at(event))), [100, 104, 110].map(at));
     }
 
     #[test]

@@ -255,6 +255,7 @@ impl<K: Kind> Store<K> {
 
         let mut contents = self.contents();
         contents.version = contents.version.max(version);
+        contents.freshness.event_at = now();
         match own_status {
             Some(status) => contents.own.insert(key.clone(), status),
             None => contents.own.remove(&key),

@@ -372,15 +372,3 @@ fn pod_failover_learns_of_each_loss_and_only_of_a_death_as_a_death() {
         assert_eq!(is_lost_and_dead(&cluster), None, "{fault:?} has ended");
     }
 }
-
-#[test]
-fn a_speaker_is_behind_only_if_another_one_has_the_api_server() {
-    for (fault, is_behind) in [(Fault::ApiServer(0, false), true), (Fault::ControlPlane(false), false)] {
-        let mut cluster = crate::started_with(3, 6, 1, Bug::None);
-        cluster.fault(fault);
-        cluster.run(19_000);
-        assert!(!cluster.decision(0).is_behind);
-        cluster.run(2000);
-        assert_eq!(cluster.decision(0).is_behind, is_behind);
-    }
-}

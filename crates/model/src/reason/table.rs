@@ -188,7 +188,7 @@ reasons! {
             "connections.md";
         PodFailoverActive: Warning, "The node keeps connections away from the pods of a dead node, which kube-proxy \
              would still choose.",
-            "Check the power and the links of the node in the message. This ends by itself when that node answers, or \
+            "Check the power and the links of the node in the message. This ends by itself when that node is back, or \
              when Kubernetes marks it NotReady.",
             "connections.md#pods-of-a-dead-node";
         MissingHellos: Error, "Hellos (heartbeats) from other speakers are not arriving, so failover is slow.",

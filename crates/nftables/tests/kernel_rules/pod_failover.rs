@@ -1,7 +1,7 @@
 //! The pod of node 1 has the addresses 2 to 5, which stand for four pods. The proxy always chooses the address 3.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind::ConnectionReset;
+use std::io::ErrorKind::{ConnectionRefused, ConnectionReset};
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn prepare(site: &Site) {
     site.node(1).sh(&format!(
         "nft 'flush ruleset; table {ip} proxy {{
              chain services {{ type nat hook prerouting priority -100; {ip} daddr {vip} meta mark set 0x4000 dnat to {dead}; }}
-             chain wall {{ type filter hook forward priority 0; policy drop; meta mark 0x4000 accept; ct state established accept; }}
+             chain wall {{ type filter hook forward priority 0; policy drop; meta mark 0x4000 accept; ct state established,related accept; }}
              chain sources {{ type nat hook postrouting priority 100; meta mark 0x4000 masquerade; }}
          }}'"
     ));
@@ -70,9 +70,7 @@ fn a_long_outage_resets_only_the_busy_connections_of_its_port() {
             .sh(&format!("nft 'insert rule {ip} proxy services tcp dport 8080 meta mark set 0x4000 dnat to {dead}'"));
         let (busy, idle, other) = (site.open(), site.open(), site.connect(site.vip(), 8080, PATIENCE).unwrap());
 
-        let table = load(&site, FailoverPort { dead: vec![(dead, Outage::Short)], ..site.failover_port(1) });
-        assert_eq!(echo(&busy), Ok(()));
-        let table = table.update(Feature::Pods.table(site.family, &site.rules(1)).unwrap()).unwrap();
+        let table = load(&site, site.failover_port(1));
         assert_eq!([echo(&busy), echo(&other), echo(&site.open())], [Err(ConnectionReset), Ok(()), Ok(())]);
 
         drop(table);
@@ -100,45 +98,108 @@ fn only_the_tcp_entries_without_a_reply_are_deleted() {
 }
 
 #[test]
-fn open_udp_flows_get_another_pod_only_in_a_long_outage() {
+fn a_short_outage_moves_answered_udp_flows_only_on_port_53() {
     for site in sites() {
         prepare(&site);
-        let dead = SocketAddr::new(site.address(1, 3), 53);
-        let servers = [53, 54].map(|port| site.pod(1).run(|| UdpSocket::bind((dead.ip(), port))).unwrap());
-        let send = |client: &UdpSocket, port: u16, is_answered: bool| {
-            client.send_to(&[1], (site.vip(), port)).unwrap();
-            let server = &servers[usize::from(port - 53)];
-            let (_, source) = server.recv_from(&mut [0]).unwrap();
-            if is_answered {
-                server.send_to(&[1], source).and_then(|_| client.recv(&mut [0])).unwrap();
-            }
-        };
         site.node(1).sh("sysctl -qw net.netfilter.nf_conntrack_udp_timeout=600");
-        let [query, one_way, stream, other] =
-            [(); 4].map(|()| site.client.run(|| UdpSocket::bind((site.address(0, CLIENT), 0))).unwrap());
-        send(&stream, 53, true);
+        let [dns, other] = [53, 54].map(|port| UdpPod::new(&site, port));
+        let [dns_flows, other_flows] = [(); 2].map(|()| [(); 3].map(|()| udp_client(&site)));
+        let all = [(&dns, &dns_flows), (&other, &other_flows)];
+        all.iter().for_each(|(pod, [_, _, stream])| pod.exchange(stream, true));
         // Longer than conntrack waits before it calls a flow assured.
         std::thread::sleep(Duration::from_millis(2100));
-        for (client, port, is_answered) in
-            [(&stream, 53, true), (&query, 53, true), (&one_way, 53, false), (&other, 54, true)]
-        {
-            send(client, port, is_answered);
+        for (pod, [one_way, query, stream]) in all {
+            pod.exchange(one_way, false);
+            pod.exchange(query, true);
+            pod.exchange(stream, true);
         }
 
         let has_entry = |client: &UdpSocket| {
             let source = client.local_addr().unwrap();
             !site.node(1).sh(&format!("conntrack -L -p udp --src {} --sport {}", source.ip(), source.port())).is_empty()
         };
-        for (outage, has_moved, expected) in [
-            (Outage::Short, false, [false, true, true, true]),
-            (Outage::Short, true, [false, false, true, true]),
-            (Outage::Long, false, [false, false, false, true]),
+        for (pod, flows, outage, has_moved, expected) in [
+            (&dns, &dns_flows, Outage::Short, false, [false, false, true]),
+            (&dns, &dns_flows, Outage::Long, false, [false, false, false]),
+            (&other, &other_flows, Outage::Short, false, [true, true, true]),
+            (&other, &other_flows, Outage::Short, true, [false, true, true]),
+            (&other, &other_flows, Outage::Long, false, [false, false, false]),
         ] {
-            let port = Port { transport: Transport::Udp, number: 53 };
-            let port = FailoverPort { port, has_moved, dead: vec![(dead, outage)], ..site.failover_port(1) };
-            let flows = DeadFlows::new(site.family, &failover(port));
-            assert_eq!(site.node(1).run(|| flows.delete()).unwrap(), 1);
-            assert_eq!([&query, &one_way, &stream, &other].map(has_entry), expected, "{outage:?}");
+            let dead = DeadFlows::new(site.family, &failover(FailoverPort { has_moved, ..pod.dead_port(outage) }));
+            site.node(1).run(|| dead.delete()).unwrap();
+            assert_eq!(flows.each_ref().map(has_entry), expected, "{} {outage:?} {has_moved}", pod.address);
         }
+    }
+}
+
+#[test]
+fn a_pod_that_replies_keeps_its_connections_and_flows() {
+    for site in sites() {
+        prepare(&site);
+        let [replies, silent, closed] = [53, 54, 55].map(|port| UdpPod::new(&site, port));
+        let ports = |outage| {
+            let tcp =
+                FailoverPort { dead: vec![(SocketAddr::new(site.address(1, 3), 80), outage)], ..site.failover_port(1) };
+            let ports = [tcp, replies.dead_port(outage), silent.dead_port(outage), closed.dead_port(outage)];
+            PodFailover {
+                masquerade_mark: 0x4000,
+                ports: ports.map(|port| FailoverPort { living: Vec::new(), ..port }).into(),
+            }
+        };
+        let (short, long) = (ports(Outage::Short), ports(Outage::Long));
+        let rules = |failover: &PodFailover| Rules { pod_failover: Some(failover.clone()), ..site.rules(1) };
+        let (busy, idle, flow) = (site.open(), site.open(), udp_client(&site));
+        let table = site.load(1, "t", Feature::Pods, &rules(&short));
+
+        silent.exchange(&udp_client(&site), false);
+        drop(closed.socket);
+        let refused = udp_client(&site);
+        refused.connect((site.vip(), 55)).and_then(|()| refused.send(&[1])).unwrap();
+        assert_eq!(refused.recv(&mut [0]).unwrap_err().kind(), ConnectionRefused);
+        replies.exchange(&flow, true);
+        assert_eq!(echo(&busy), Ok(()));
+
+        let table = table.update(Feature::Pods.table(site.family, &rules(&long)).unwrap()).unwrap();
+        assert_eq!([echo(&busy), echo(&idle)], [Ok(()); 2]);
+        let all = DeadFlows::new(site.family, &long);
+        let without_reply = DeadFlows::new(site.family, &PodFailover { ports: long.ports[2..].into(), ..long });
+        assert_eq!(all.without_replying_pods(&table).unwrap(), without_reply);
+
+        crate::wait_until("the replies are too old", || all.without_replying_pods(&table).unwrap() == all);
+        assert_eq!([echo(&busy), echo(&idle)], [Err(ConnectionReset); 2]);
+        assert_eq!(all.without_replying_pods(&table).unwrap(), all, "a reset is no reply");
+    }
+}
+
+fn udp_client(site: &Site) -> UdpSocket {
+    let socket = site.client.run(|| UdpSocket::bind((site.address(0, CLIENT), 0))).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket
+}
+
+/// A UDP port of the pod that the proxy chooses. The Service has the same port.
+struct UdpPod<'a> {
+    site: &'a Site,
+    address: SocketAddr,
+    socket: UdpSocket,
+}
+
+impl<'a> UdpPod<'a> {
+    fn new(site: &'a Site, port: u16) -> Self {
+        let address = SocketAddr::new(site.address(1, 3), port);
+        Self { site, address, socket: site.pod(1).run(|| UdpSocket::bind(address)).unwrap() }
+    }
+
+    fn exchange(&self, client: &UdpSocket, is_answered: bool) {
+        client.send_to(&[1], (self.site.vip(), self.address.port())).unwrap();
+        let (_, source) = self.socket.recv_from(&mut [0]).unwrap();
+        if is_answered {
+            self.socket.send_to(&[1], source).and_then(|_| client.recv(&mut [0])).unwrap();
+        }
+    }
+
+    fn dead_port(&self, outage: Outage) -> FailoverPort {
+        let port = Port { transport: Transport::Udp, number: self.address.port() };
+        FailoverPort { port, dead: vec![(self.address, outage)], ..self.site.failover_port(1) }
     }
 }

@@ -9,10 +9,11 @@ use super::*;
 use crate::testing::{peering, site};
 
 const VERSION: &str = "1.2.3 abc";
+const WRITTEN_AT: Timestamp = Timestamp::from_millis(9000);
 
 fn bytes(kept: &KeptSnapshot, version: &str) -> Vec<u8> {
     let mut out = Vec::new();
-    kept.write(version, &mut out).expect("a vector takes everything");
+    kept.write(version, WRITTEN_AT, &mut out).expect("a vector takes everything");
     out
 }
 
@@ -66,7 +67,7 @@ fn everything(nodes: u32, services: u32, number: u32) -> Snapshot {
 
 fn kept(nodes: u32, services: u32, number: u32) -> KeptSnapshot {
     let all = everything(nodes, services, number);
-    KeptSnapshot::of(&all, |secret, key| Some(format!("{secret}/{key}").into()))
+    KeptSnapshot::of(&all, Some(Timestamp::from_millis(1000)), |secret, key| Some(format!("{secret}/{key}").into()))
 }
 
 proptest! {
@@ -120,6 +121,15 @@ proptest! {
     #[test]
     fn foreign_bytes_are_damage(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         prop_assert_eq!(KeptSnapshot::read(VERSION, &bytes), Err(Unusable::Damaged));
+    }
+}
+
+#[test]
+fn a_restart_does_not_make_a_snapshot_younger() {
+    let lost_at = Timestamp::from_millis(1000);
+    for (last_contact, expected) in [(None, WRITTEN_AT), (Some(lost_at), lost_at)] {
+        let written = bytes(&KeptSnapshot { last_contact, ..kept(1, 1, 1) }, VERSION);
+        assert_eq!(KeptSnapshot::read(VERSION, &written).unwrap().last_contact, Some(expected));
     }
 }
 

@@ -80,18 +80,23 @@ impl Tables {
     /// While the table is loaded, no new flow gets a dead pod. So the flows to each pod need no repeated deletion.
     fn delete_dead_flows(&mut self, rules: &BTreeMap<IpFamily, Rules>) {
         let mut before = std::mem::take(&mut self.deleted);
-        let may_delete = self.deletions_left > 0;
         let mut has_tried = false;
         for (family, rules) in rules {
             let Some(failover) = &rules.pod_failover else { continue };
-            if !self.has(*family, Feature::Pods) {
-                continue;
-            }
+            let Some(Ok(table)) = self.all.get(&(Feature::Pods, *family)) else { continue };
 
-            let flows = DeadFlows::new(*family, failover);
+            let all = DeadFlows::new(*family, failover);
+            let Some(flows) = log_failure(all.without_replying_pods(table)) else {
+                self.is_deletion_pending = true;
+                continue;
+            };
+            // A pod that replies now may stop.
+            self.is_deletion_pending |= flows != all;
+
             let is_done = before.remove(family).is_some_and(|deleted| deleted.includes(&flows));
-            has_tried |= !is_done && may_delete;
-            if is_done || (may_delete && delete(&flows)) {
+            let must_try = !is_done && self.deletions_left > 0;
+            has_tried |= must_try;
+            if is_done || (must_try && delete(&flows)) {
                 self.deleted.insert(*family, flows);
             } else {
                 self.is_deletion_pending = true;
@@ -214,15 +219,18 @@ impl Tables {
 
 /// Returns true on success.
 fn delete(flows: &DeadFlows) -> bool {
-    let result = flows.delete();
-    match &result {
-        Ok(0) => {}
-        Ok(count) => info!(count, "deleted the conntrack entries of flows to the pods of a dead node"),
-        Err(error) => {
-            warn!({ fields::ERROR } = %error, "cannot delete the conntrack entries of flows to dead pods; trying again")
-        }
+    let deleted = log_failure(flows.delete());
+    if let Some(count @ 1..) = deleted {
+        info!(count, "deleted the conntrack entries of flows to the pods of a dead node");
     }
-    result.is_ok()
+    deleted.is_some()
+}
+
+fn log_failure<T>(step_of_deletion: io::Result<T>) -> Option<T> {
+    if let Err(error) = &step_of_deletion {
+        warn!({ fields::ERROR } = %error, "cannot delete the conntrack entries of flows to dead pods; trying again");
+    }
+    step_of_deletion.ok()
 }
 
 /// The settings of conntrack for TCP, by the end of their names. Empty before the kernel has loaded conntrack.

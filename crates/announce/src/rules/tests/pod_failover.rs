@@ -1,9 +1,11 @@
 //! Node 0 owns the vip, and node 2 loses its hellos.
 
+mod random;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ironlb_model::Outage::{Long, Short};
+use ironlb_model::Outage::{Long, Over, Short};
 use ironlb_model::{Endpoint, Endpoints, FailoverPort, LostHellos, MacAddr, Outage, PodAddress, SliceTargets};
 
 use super::*;
@@ -30,9 +32,12 @@ struct Failure {
     node: Node0,
     heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     lost: LostNodes,
-    is_behind: bool,
+    last_contact: Option<Timestamp>,
+    proxy_changed_at: Option<Timestamp>,
     masquerade_mark: Option<u32>,
     dead: DeadNodes,
+    /// The nodes whose pods got no new connections in the last rules.
+    avoided: BTreeMap<NodeName, Outage>,
     now: Timestamp,
     /// The hosts that answer probes.
     answering: BTreeSet<IpAddr>,
@@ -46,9 +51,11 @@ impl Failure {
             node: Node0::layer2(nodes),
             heard: [("eth0".into(), (1..nodes).map(node_name).collect())].into(),
             lost: LostNodes::new(),
-            is_behind: false,
+            last_contact: None,
+            proxy_changed_at: None,
             masquerade_mark: Some(0x4000),
             dead: DeadNodes::default(),
+            avoided: BTreeMap::new(),
             now: Timestamp::ZERO,
             answering: BTreeSet::new(),
             hellos_arrive: true,
@@ -78,11 +85,13 @@ impl Failure {
     /// Decides, and returns the ports of the rules.
     fn ports(&mut self) -> Vec<FailoverPort> {
         let step = self.node.step();
-        let Self { ref heard, ref lost, is_behind, masquerade_mark, .. } = *self;
-        let inputs = RuleInputs { heard, lost, is_behind, masquerade_mark, ..self.node.inputs(&step) };
+        let Self { ref heard, ref lost, last_contact, proxy_changed_at, masquerade_mark, .. } = *self;
+        let inputs = self.node.inputs(&step);
+        let inputs = RuleInputs { heard, lost, last_contact, proxy_changed_at, masquerade_mark, ..inputs };
         self.dead.update(&inputs, self.now);
         let mut plan = inputs.plan();
         plan.add_pod_failover(&inputs, &self.dead);
+        self.avoided = plan.avoided.remove(&IpFamily::V4).unwrap_or_default();
         plan.rules.remove(&IpFamily::V4).and_then(|rules| rules.pod_failover).map(|all| all.ports).unwrap_or_default()
     }
 
@@ -121,6 +130,95 @@ fn a_dead_node_is_avoided_at_once_and_its_connections_end_after_ten_seconds() {
 
     failure.answering.insert(node_address(2));
     assert_eq!(failure.after(1100), None);
+}
+
+#[test]
+fn after_a_long_outage_new_connections_wait_for_the_pods_of_the_node() {
+    fn restart_pod(failure: &mut Failure) {
+        let mut slice = web(0..3);
+        slice.pods[2].address = pod(9, 0).ip();
+        failure.put_slices("default", "s0", vec![slice]);
+    }
+    type Row = (&'static str, u64, fn(&mut Failure), u64);
+    let rows: [Row; 7] = [
+        ("a short outage", 8000, |_| {}, 0),
+        ("nothing happens", 15_000, |_| {}, 60),
+        ("its hello arrives", 15_000, |failure| failure.lost.clear(), 0),
+        ("its pod gets another address", 15_000, restart_pod, 2),
+        ("its pod goes", 15_000, |failure| failure.put_slices("default", "s0", vec![web(0..2)]), 2),
+        ("another pod goes", 15_000, |failure| failure.put_slices("default", "s0", vec![web(1..3)]), 60),
+        ("all other pods go", 15_000, |failure| failure.put_slices("default", "s0", vec![web([2])]), 0),
+    ];
+    for (name, outage, change, seconds) in rows {
+        let mut failure = Failure::new(3);
+        failure.after(outage);
+        failure.dead.hear(&"eth0".into(), Some((node_address(2), MacAddr([2; 6]))), failure.now);
+        failure.answering.insert(node_address(2));
+        change(&mut failure);
+        for second in 0..70 {
+            let ports = failure.ports();
+            assert_eq!(failure.avoided.get(&node_name(2)), (second < seconds).then_some(&Over), "{name}, {second} s");
+            assert_eq!(ports.len(), usize::from(second < seconds), "{name}, {second} s");
+            assert!(ports.iter().all(|one| one.dead.is_empty() && !one.living.contains(&pod(2, 8080))), "{name}");
+            failure.after(1000);
+        }
+    }
+}
+
+#[test]
+fn a_node_that_has_returned_is_better_than_a_dead_one() {
+    let mut failure = Failure::new(4);
+    failure.put_slices("default", "s0", vec![web(1..3)]);
+    failure.lose(1, "eth0", 1, true);
+    failure.after(15_000);
+    failure.answering.insert(node_address(1));
+    assert_eq!(failure.after(2000), Some(Long));
+    assert_eq!(failure.ports()[0].living, [pod(1, 8080)]);
+}
+
+#[test]
+fn a_stale_speaker_does_not_override_a_kube_proxy_that_knows_more() {
+    // The last contact is at 100 s. The results are those of 119 s, 121 s and 1,000 s.
+    let rows = [
+        ("the API server dies with the node", 100, Some(90), [true, true, true]),
+        ("both have got the last change", 100, Some(101), [true, true, true]),
+        ("the node dies later", 900, Some(90), [false, false, true]),
+        ("kube-proxy has got a change", 100, Some(105), [true, false, false]),
+        ("the same, and the node dies later", 900, Some(105), [false, false, false]),
+        ("no metric", 100, None, [true, true, true]),
+        ("no metric, and the node dies later", 900, None, [false, false, false]),
+    ];
+    let at = |seconds: u64| Timestamp::from_millis(seconds * 1000);
+    for (name, dies_at, changed_at, expected) in rows {
+        let mut failure = Failure::new(3);
+        let lost = std::mem::take(&mut failure.lost);
+        (failure.last_contact, failure.proxy_changed_at) = (Some(at(100)), changed_at.map(at));
+        let is_avoided = [119, 121, 1000].map(|now| {
+            if now > dies_at {
+                failure.lost.clone_from(&lost);
+            }
+            failure.now = at(now);
+            !failure.ports().is_empty()
+        });
+        assert_eq!(is_avoided, expected, "{name}");
+    }
+}
+
+#[test]
+fn a_pod_is_observed_for_ten_seconds_before_its_connections_end() {
+    let mut failure = Failure::new(3);
+    failure.after(20_000);
+    let failover = ironlb_model::PodFailover { masquerade_mark: 1, ports: failure.ports() };
+    let mut observed = ObservedPods::default();
+    let mut load = |seconds: u64, is_accepted: bool| {
+        let mut rules = [(IpFamily::V4, Rules { pod_failover: Some(failover.clone()), ..Rules::default() })].into();
+        observed.spare_others(&mut rules, Timestamp::from_millis(seconds * 1000));
+        observed.set_loaded(rules.values().filter(|_| is_accepted), Timestamp::from_millis(seconds * 1000));
+        let outage = rules[&IpFamily::V4].pod_failover.as_ref().unwrap().ports[0].dead[0].1;
+        (outage, observed.update_at().map(|at| at.since(Timestamp::ZERO).as_secs()))
+    };
+    assert_eq!([load(20, true), load(29, true), load(30, true)], [(Short, Some(30)), (Short, Some(30)), (Long, None)]);
+    assert_eq!([load(40, false), load(50, true)], [(Long, None), (Short, Some(60))], "the table was gone");
 }
 
 #[test]
@@ -181,6 +279,23 @@ fn the_choice_outlasts_the_endpoints_by_two_seconds() {
 }
 
 #[test]
+fn only_the_resets_go_on_while_a_slice_lists_the_pod_as_not_ready() {
+    let mut failure = Failure::new(3);
+    failure.after(50_000);
+    let mut slice = web(0..3);
+    slice.pods[2].ready = false;
+    failure.put_slices("default", "s0", vec![slice]);
+    failure.probes.clear();
+    assert_eq!(failure.after(600_000), Some(Long));
+    assert!(failure.ports()[0].living.is_empty() && failure.avoided.is_empty(), "kube-proxy chooses");
+    assert!(failure.probes.len() <= 600 / 8 + 1, "{} probes", failure.probes.len());
+
+    failure.answering.insert(node_address(2));
+    failure.after(8100);
+    assert_eq!(failure.ports(), []);
+}
+
+#[test]
 fn all_else_is_left_to_kube_proxy() {
     fn use_port_twice(failure: &mut Failure) {
         put_service(&mut failure.node.site, Service { external_ips: vec![vip(0)], ..service("other", &[]) });
@@ -194,14 +309,13 @@ fn all_else_is_left_to_kube_proxy() {
         failure.heard.insert("eth0".into(), [1, 2].map(node_name).into());
     }
     type Row = (&'static str, fn(&mut Failure));
-    let rows: [Row; 16] = [
+    let rows: [Row; 15] = [
         ("no node is lost", |failure| failure.lost.clear()),
         ("hellos arrive at the InternalIP", lose_second_link),
         ("InternalIP on another subnet", |failure| {
             edit_node(&mut failure.node.site, 2, |node| node.addresses = vec![ip("192.0.2.1")]);
         }),
         ("another node has the vip", |failure| _ = failure.node.view.owners.insert(vip(0), node_name(1))),
-        ("snapshot is behind", |failure| failure.is_behind = true),
         ("no mark", |failure| failure.masquerade_mark = None),
         ("IPVS", |failure| failure.node.proxy = ProxyMode::Ipvs),
         ("policy Local", |failure| failure.edit(|service| service.traffic_policy = TrafficPolicy::Local)),

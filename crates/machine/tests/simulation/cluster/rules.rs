@@ -90,7 +90,8 @@ impl Cluster {
             &RuleInputs {
                 heard,
                 lost: &decision.lost,
-                is_behind: decision.is_behind,
+                last_contact: decision.last_contact,
+                proxy_changed_at: None,
                 masquerade_mark: None,
                 snapshot,
                 is_current,

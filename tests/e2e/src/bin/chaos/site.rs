@@ -124,6 +124,7 @@ pub(crate) fn clients(cluster: &TestCluster) -> Result<Vec<Client>> {
     let start = |(name, vip): (&&str, Ipv4Addr)| {
         let (host, target) = (client_of(cluster, name)?, (vip, 80).into());
         let tcp = Probe::start_every(INTERVAL, &host, target, &cluster.record(&format!("{name}.log")), TIMEOUT)?;
+        let target = (vip, manifests::QUERY_PORT).into();
         let udp = Probe::start_udp(INTERVAL, &host, target, &cluster.record(&format!("{name}-udp.log")), TIMEOUT)?;
         Ok(Client { tcp, udp })
     };

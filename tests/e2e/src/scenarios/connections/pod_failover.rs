@@ -19,7 +19,7 @@ use crate::{manifests, release, row, web};
 /// IPv4 and IPv6, TCP and UDP.
 pub const SCENARIO: Scenario = Scenario {
     name: "pod-failover",
-    shows: "new connections avoid the pod of a dead node, its open ones end, an idle one survives, and the rules end with the outage",
+    shows: "new connections avoid the pod of a dead node, its open ones end, an idle one survives, and the rules end with the outage, or when kube-proxy knows more than the speaker",
     first_address: 226,
     run: |ns| Box::pin(run(ns, "ACCEPT")),
 };
@@ -70,6 +70,7 @@ async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
     }
     let pods = web::ready_pods(ns).await?;
     ensure!(pods.contains_key("web-n3"), "Kubernetes has noticed the failure first");
+    stale_speaker_gives_way(ns).await?;
 
     site.cable("n3", true)?;
     wait_for(PATIENCE, "the rules to end", || async { Ok((!has_rules(ns).await?).then_some(())) }).await?;
@@ -78,6 +79,22 @@ async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
     ensure!(broken.is_empty(), "connections to a living pod: {broken:#?}");
     site.nodes_recovered().await?;
     release::wait_until_ready(ns.cluster()).await
+}
+
+/// The speaker of n1 uses the Service `kubernetes`, and its kube-proxy uses the address of the API server.
+async fn stale_speaker_gives_way(ns: &TestNamespace<'_>) -> Result<()> {
+    let n1 = ns.cluster().site.node(1).netns();
+    let block = "table ip no-api { chain out { type filter hook output priority raw; ip daddr 10.96.0.1 drop; }; }";
+    n1.exec(&["nft", block]).await?;
+    let ended = wait_for(PATIENCE, "the stale speaker to end pod failover", || async {
+        ns.kubectl(&["create", "service", "clusterip", "news", "--tcp=80"]).await?;
+        ns.kubectl(&["delete", "service", "news"]).await?;
+        Ok((!has_rules(ns).await?).then_some(()))
+    })
+    .await;
+    n1.exec(&["nft", "delete table ip no-api"]).await?;
+    ended?;
+    wait_for(PATIENCE, "pod failover to begin again", || async { Ok(has_rules(ns).await?.then_some(())) }).await
 }
 
 /// Returns the addresses of a Service with a pod on each node. n1 owns them.
@@ -108,7 +125,7 @@ async fn connection_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<LongCon
 async fn flow_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<UdpSocket> {
     let flow = wait_for(PATIENCE, &format!("a UDP flow through {vip} to {pod}"), || async {
         let flow = client.run(|| UdpSocket::bind("[::]:0"))??;
-        flow.connect(SocketAddr::new(vip, 80))?;
+        flow.connect(SocketAddr::new(vip, manifests::QUERY_PORT))?;
         flow.set_read_timeout(Some(Duration::from_secs(1)))?;
         Ok(exchange(&flow)?.contains(pod).then_some(flow))
     })
