@@ -116,15 +116,34 @@ pub(crate) fn cut_off_pods(faults: &[Fault], service: usize, at: Duration) -> us
 
 /// True if kube-proxy may choose an unreachable pod at this time, and pod failover cannot prevent that.
 ///
-/// The site has hellos only on the LAN of the clients. So speakers see a power cut, but no fault of the cluster link. A
-/// node that has booted answers probes before it has pods.
+/// The site has hellos only on the LAN of the clients. So speakers see a power cut, but no fault of the cluster link.
 pub(crate) fn may_get_dead_pod(faults: &[Fault], service: usize, at: Duration) -> bool {
-    let is_disturbed = faults.iter().any(|fault| fault.kind.action.disturbs_pod_failover());
+    let seconds = Duration::from_secs;
+    let is_during = |fault: &Fault, after| (fault.from.saturating_sub(EARLY)..fault.to + seconds(after)).contains(&at);
+    let is_disturbed =
+        faults.iter().any(|fault| fault.kind.action.disturbs_pod_failover() && is_during(fault, plan::AFTER_END));
     let is_unprotected = |fault: &Fault| {
-        let from = if fault.kind.action == Action::Power && !is_disturbed { fault.to } else { fault.from };
-        (from.saturating_sub(EARLY)..fault.to + Duration::from_secs(plan::AFTER_END)).contains(&at)
+        if fault.kind.action != Action::Power || is_disturbed {
+            return is_during(fault, plan::AFTER_END);
+        }
+        // Without the API server, a node starts no pod, and it is avoided only for a while.
+        let is_without_api =
+            |cut: &Fault| cut.kind.action.cuts_api() && cut.from < fault.to + EARLY && is_during(cut, plan::KUBE_PROXY);
+        let avoided_for = if is_covered_boot(faults, fault) { seconds(plan::AVOIDED) } else { Duration::ZERO };
+        let may_lack_pods = is_during(fault, plan::AFTER_END) || faults.iter().any(is_without_api);
+        may_lack_pods && at + EARLY >= fault.to + avoided_for
     };
     may_be_cluster(faults, service) && faults.iter().any(|fault| fault.kind.action.cuts_pods() && is_unprotected(fault))
+}
+
+/// True if speakers must avoid the pods of the node after this fault. They have then seen an outage of 10 s.
+fn is_covered_boot(faults: &[Fault], fault: &Fault) -> bool {
+    let restarts_count = |other: &Fault| {
+        let action = other.kind.action;
+        // An upgrade reaches a node at any later time, and a new speaker has not seen the outage.
+        action.restarts_speaker() || (action.disturbs_pod_failover() && other.to + plan::LONG_CUT > fault.to)
+    };
+    fault.kind.action == Action::Power && fault.to - fault.from >= plan::LONG_CUT && !faults.iter().any(restarts_count)
 }
 
 fn may_be_cluster(faults: &[Fault], service: usize) -> bool {
@@ -185,7 +204,9 @@ fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowa
                 for change in changes.filter(|change| (fault.from..fault.to).contains(change)) {
                     allow(change, change + seconds(limit), None, false);
                 }
-                allow(fault.to, after_end.min(fault.to + seconds(limit)), None, false);
+                if !(is_covered_boot(faults, fault) && plan::SERVICES[service] == "layer2-cluster") {
+                    allow(fault.to, after_end.min(fault.to + seconds(limit)), None, false);
+                }
                 if is_bgp(service)
                     && is_graceful
                     && !fault.kind.action.restarts_speaker()
@@ -225,7 +246,11 @@ mod tests {
         let rows = [
             (&["power-cut"][..], 0, 50, false),
             (&["power-cut", "api-down"], 2, 50, false),
-            (&["power-cut"], 0, 115, true),
+            (&["power-cut"], 0, 115, false),
+            (&["power-cut", "speaker-kill"], 0, 115, true),
+            (&["power-cut", "api-blocked-all"], 0, 50, false),
+            (&["power-cut", "api-down"], 0, 150, false),
+            (&["power-cut", "api-down"], 0, 175, true),
             (&["power-cut", "speaker-stall"], 0, 50, true),
             (&["cluster-cable"], 0, 50, true),
             (&["cluster-cable"], 1, 50, false),
@@ -264,6 +289,7 @@ mod tests {
             (&["cluster-cable"], 10..110, Some("True"), 2),
             (&["cluster-cable"], 10..110, None, 1),
             (&["cluster-cable"], 150..155, Some("True"), 1),
+            (&["power-cut"], 110..120, None, 1),
             (&["cordon"], 0..0, Some("False"), 1),
             (&["all-client-cables"], 10..115, Some("True"), 1),
             (&["all-client-cables"], 10..115, None, 0),

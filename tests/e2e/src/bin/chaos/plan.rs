@@ -71,6 +71,10 @@ pub(crate) const NO_API: Limit = Limit::Seconds(80);
 pub(crate) const OLD_OBJECTS: [Limit; 4] = [NO_API, NO_API, Limit::Unseen, Limit::Unseen];
 /// The longest limit after the end of a fault, in seconds: pods and sessions start.
 pub(crate) const AFTER_END: u64 = 30;
+/// After a power cut of this length, speakers avoid the pods of the node: 10 s, and the time to boot and to notice.
+pub(crate) const LONG_CUT: Duration = Duration::from_secs(15);
+/// They do so for up to this many seconds.
+pub(crate) const AVOIDED: u64 = 60;
 /// kube-proxy asks a returned API server again after up to 1 min, and has old rules or none until then. In seconds.
 pub(crate) const KUBE_PROXY: u64 = 75;
 /// With graceful restart, a router keeps the routes of a speaker that has ended, also if its node fails next. In
@@ -156,11 +160,10 @@ impl Action {
         matches!(self, Self::Power | Self::Unplug(Cluster) | Self::Mute(Cluster) | Self::Deafen(Cluster))
     }
 
-    /// True if a speaker may not avoid the pods of a dead node: it does not run, hears no other speaker, or has older
-    /// objects than others.
+    /// True if a speaker may not avoid the pods of a dead node: it does not run, or hears no other speaker.
     pub(crate) fn disturbs_pod_failover(self) -> bool {
         let is_link = matches!(self, Self::Unplug(_) | Self::Mute(_) | Self::Deafen(_) | Self::LoseFrames);
-        is_link || matches!(self, Self::Stall("speaker") | Self::BlockApiServer)
+        is_link || self == Self::Stall("speaker")
     }
 
     /// True if other speakers no longer get the hellos of the node.
