@@ -7,3 +7,6 @@ metadata:
 spec:
   as: 50000
   listenPort: 17900
+  # The router keeps the routes while a speaker restarts.
+  gracefulRestart:
+    enabled: true

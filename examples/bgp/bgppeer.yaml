@@ -7,3 +7,9 @@ spec:
   conf:
     peerAs: 50001
     neighborAddress: 192.168.0.241
+  # The router notices a dead node after 9 s, or with BFD within a second. Remove bfd if the router has none.
+  timers:
+    config:
+      holdTime: "9"
+  bfd:
+    enabled: true

@@ -7,5 +7,11 @@ spec:
   conf:
     neighborDiscovery: DefaultGateway
     dynamicAs: External
+  # The router notices a dead node after 9 s, or with BFD within a second. Remove bfd if the router has none.
+  timers:
+    config:
+      holdTime: "9"
+  bfd:
+    enabled: true
   # Optional: each node connects from its address on this interface.
   sourceInterface: eth0

@@ -223,10 +223,10 @@ reasons! {
         NoDefaultGateway: Error, "The BgpPeer has `spec.conf.neighborDiscovery`, but the node has no such default \
              gateway.",
             "Add a default route on the node, or set `spec.conf.neighborAddress` instead.",
-            "bgp.md#one-bgppeer-for-all-racks";
+            "racks.md#one-bgppeer-for-all-racks";
         NoSourceAddress: Error, "The node has no address for the session on the BgpPeer's `spec.sourceInterface`.",
             "Correct the name, or give the interface an address of the router's family.",
-            "bgp.md#one-bgppeer-for-all-racks";
+            "racks.md#one-bgppeer-for-all-racks";
         BgpPasswordMissing: Error, "The speaker cannot read a valid password for the session, so it does not connect.",
             "Create the Secret named in `spec.passwordSecretRef` in ironlb's namespace, and list it in the chart value \
              `speaker.passwordSecrets`.",

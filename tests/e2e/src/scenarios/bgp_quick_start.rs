@@ -15,7 +15,7 @@ use kube::api::{Api, ListParams};
 use serde_json::json;
 
 use crate::cluster::{PATIENCE, TestCluster};
-use crate::fabric;
+use crate::fabric::{self, Protection};
 use crate::namespace::TestNamespace;
 use crate::release::{self, checkout};
 use crate::runner::Scenario;
@@ -25,6 +25,8 @@ use crate::{owner, web};
 const CLUSTER: (u32, u16) = (50000, 17900);
 /// The router's AS number in `examples/bgp/bgppeer.yaml`.
 const ROUTER: u32 = 50001;
+/// The router's BFD interval. Chosen: with the example's multiplier, a busy machine has as much time as for BGP.
+const BFD_MS: u32 = 3000;
 const PEER: &str = "router";
 /// The number of connections. Chosen: with three next hops, one of them is missed once in 10^17 times.
 const CONNECTIONS: usize = 100;
@@ -51,9 +53,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         ns.apply_example(&checkout("examples").join(file)).await?;
     }
     let vip = ns.address_of("web-bgp").await?;
-    for node in cluster.site.nodes() {
-        router.established(node.ipv4()).await?;
-    }
+    fabric::established(ns, Protection::BOTH).await?;
     let summary = router.cli("show bgp summary").await?;
     ns.print(&format!("{} nodes established, as the router shows them:\n{summary}", cluster.site.nodes().len()));
 
@@ -88,7 +88,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 fn config(cluster: &TestCluster) -> RouterConfig {
     let nodes = cluster.site.nodes().iter();
     nodes.fold(RouterConfig::new(ROUTER), |config, node| {
-        config.neighbor(Neighbor { port: CLUSTER.1, ..Neighbor::new(node.ipv4(), CLUSTER.0) })
+        let neighbor = fabric::neighbor(node.ipv4(), Protection::BOTH, BFD_MS);
+        config.neighbor(Neighbor { port: CLUSTER.1, asn: CLUSTER.0, ..neighbor })
     })
 }
 

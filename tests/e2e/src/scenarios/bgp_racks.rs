@@ -1,4 +1,5 @@
 //! One BgpPeer for two racks. FRR is the default gateway of the first two nodes, and BIRD that of the third.
+//! FRR is also the spine: it has the routes of the other rack from BIRD.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -21,7 +22,7 @@ use crate::{manifests, release, web};
 /// The routers have different AS numbers, and accept only a second address of each node.
 pub const SCENARIO: Scenario = Scenario {
     name: "bgp-racks",
-    shows: "one BgpPeer gives each node a session with its default gateway, from a source interface, with any AS, BFD and a password; a drain leaves each router a route",
+    shows: "one BgpPeer gives each node a session with its default gateway, from a source interface, with any AS, BFD and a password; a drain leaves each router a route, and only the annotation moves the traffic to the other rack",
     first_address: 61,
     run: |ns| Box::pin(run(ns)),
 };
@@ -96,7 +97,23 @@ async fn steps(ns: &TestNamespace<'_>, nodes: &[RackNode<'_>]) -> Result<()> {
     second.move_to(bird).await?;
     wait_for_session(ns, second, bird, BIRD_AS).await?;
     is_served_by(ns, bird, &[second]).await?;
-    is_served_by(ns, frr, &[first]).await
+    last_node_of_a_rack(ns, first, frr, bird).await
+}
+
+/// The drained node keeps its route as a last resort. A plain cordon does not lower it.
+async fn last_node_of_a_rack(ns: &TestNamespace<'_>, node: &RackNode<'_>, own: &Router, other: &Router) -> Result<()> {
+    wait_for(PATIENCE, "the spine to keep the route of the drained node, and to prefer the other rack", || async {
+        let paths = own.paths(&format!("{VIP}/32")).await?;
+        ensure!(paths.iter().any(|path| path.peer == Some(node.source.into()) && !path.is_best), "{paths:?}");
+        Ok(Some(()))
+    })
+    .await?;
+    is_reached_through(ns, own, [other.ipv4().into()].into()).await?;
+
+    let site = &ns.cluster().site;
+    site.kubectl(&["cordon", node.node.name()]).await?;
+    site.kubectl(&["annotate", "node", node.node.name(), &format!("{}-", annotation::DRAIN)]).await?;
+    is_served_by(ns, own, &[node]).await
 }
 
 /// Starts the routers, and applies all objects.
@@ -108,6 +125,15 @@ async fn begin(ns: &TestNamespace<'_>, nodes: &[RackNode<'_>]) -> Result<()> {
         for node in nodes {
             let neighbor = fabric::neighbor(node.source, Protection::BFD, bfd_ms);
             config = config.neighbor(Neighbor { password: Some(PASSWORD.to_owned()), ..neighbor });
+        }
+        let (frr, bird) = (site.router(1).ipv4(), site.router(2).ipv4());
+        if asn == BIRD_AS {
+            config.extra = format!(
+                "protocol bgp uplink {{ local {bird} as {BIRD_AS}; neighbor {frr} as {ROUTERS_AS}; connect delay time 1; \
+                 ipv4 {{ import none; export where source = RTS_BGP; next hop self; }}; }}"
+            );
+        } else {
+            config = config.neighbor(Neighbor::new(bird, BIRD_AS));
         }
         router.start(config).await?;
     }
@@ -156,9 +182,12 @@ async fn wait_for_session(ns: &TestNamespace<'_>, node: &RackNode<'_>, router: &
     .await
 }
 
-/// Waits until the router has exactly these next hops, and the vip answers through them.
 async fn is_served_by(ns: &TestNamespace<'_>, router: &Router, nodes: &[&RackNode<'_>]) -> Result<()> {
-    let wanted: BTreeSet<IpAddr> = nodes.iter().map(|node| node.source.into()).collect();
+    is_reached_through(ns, router, nodes.iter().map(|node| node.source.into()).collect()).await
+}
+
+/// Waits until the router has exactly these next hops, and the vip answers through them.
+async fn is_reached_through(ns: &TestNamespace<'_>, router: &Router, wanted: BTreeSet<IpAddr>) -> Result<()> {
     wait_for(PATIENCE, &format!("{} to have the next hops {wanted:?}", router.name()), || async {
         let next_hops = fabric::next_hops(router, VIP).await?;
         ensure!(next_hops == wanted, "it has {next_hops:?}");
@@ -196,6 +225,7 @@ async fn clean_up(ns: &TestNamespace<'_>, nodes: &[RackNode<'_>]) -> Result<()> 
     let site = &ns.cluster().site;
     site.kubectl(&["delete", "bgppeer", ns.name(), "--ignore-not-found"]).await?;
     for node in nodes {
+        site.kubectl(&["uncordon", node.node.name()]).await?;
         node.ip(&format!("route replace {}", node.original_route)).await?;
         node.ip(&format!("address flush dev lo to {}/32", node.source)).await?;
     }
