@@ -10,6 +10,7 @@ use ironlb_model::{
     Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeKey, NodeName, SpeakerSummary, Timestamp,
 };
 
+use crate::bgp::{Sessions, carries};
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
@@ -53,6 +54,8 @@ pub(crate) struct Candidate<'a> {
     /// The families in which it forwards packets. `None` without a report.
     forwards: Option<&'a BTreeSet<IpFamily>>,
     report: Option<&'a SpeakerSummary>,
+    /// The sessions whose routes the routers keep while its speaker restarts.
+    restarting: Option<Sessions>,
 }
 
 impl Candidate<'_> {
@@ -63,6 +66,14 @@ impl Candidate<'_> {
     /// True if clients behind the gateway of this Eip may get no replies from the node.
     pub(crate) fn lacks_gateway_of(&self, eip: &Eip) -> bool {
         self.report.is_some_and(|report| report.unusable_gateways.contains(&eip.name))
+    }
+
+    /// True if a router has the routes of this node for an Eip and family. All speakers must agree, so the reports
+    /// decide.
+    pub(crate) fn has_routes(&self, eip: &Eip, family: IpFamily) -> bool {
+        let established = self.report.filter(|report| report.shows_usable_sessions());
+        established.is_some_and(|report| carries(&report.bgp.established, eip, family))
+            || self.restarting.as_ref().is_some_and(|sessions| carries(sessions, eip, family))
     }
 
     /// True if connection draining is known to work on this node.
@@ -127,7 +138,28 @@ pub(crate) struct Candidates<'a> {
 
 impl<'a> Candidates<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
-        let nodes = list_candidates(snapshot, view, memory, now);
+        Self::of(&view.candidates, snapshot, view, memory, now)
+    }
+
+    /// The candidates for BGP. A node whose speaker restarts may send no hellos, and still has its routes.
+    pub(crate) fn with_restarting(
+        snapshot: &'a Snapshot,
+        view: &'a LocalView,
+        memory: &Memory,
+        now: Timestamp,
+    ) -> Self {
+        let names = view.candidates.iter().chain(memory.restarts.nodes.keys()).cloned().collect();
+        Self::of(&names, snapshot, view, memory, now)
+    }
+
+    fn of(
+        names: &BTreeSet<NodeName>,
+        snapshot: &'a Snapshot,
+        view: &'a LocalView,
+        memory: &Memory,
+        now: Timestamp,
+    ) -> Self {
+        let nodes = list_candidates(names, snapshot, view, memory, now);
         let indexes: BTreeMap<&NodeName, usize> = nodes.iter().enumerate().map(|(n, one)| (one.name, n)).collect();
         // Some clusters have no kube-proxy at all.
         let has_kube_proxy = nodes.iter().any(|one| one.kube_proxy == Some(true));
@@ -199,15 +231,15 @@ impl<'a> Candidates<'a> {
 
 /// The candidates in the order of their names.
 fn list_candidates<'a>(
+    names: &BTreeSet<NodeName>,
     snapshot: &'a Snapshot,
     view: &'a LocalView,
     memory: &Memory,
     now: Timestamp,
 ) -> Vec<Candidate<'a>> {
     let is_majority_down = is_majority_down(snapshot);
-    let mut candidates = Vec::with_capacity(view.candidates.len());
-    for name in &view.candidates {
-        let Some(node) = snapshot.nodes.get(name) else { continue };
+    let mut candidates = Vec::with_capacity(names.len());
+    for (name, node) in names.iter().filter_map(|name| snapshot.nodes.get_key_value(name)) {
         if is_never_candidate(node, view) {
             continue;
         }
@@ -233,6 +265,7 @@ fn list_candidates<'a>(
             kube_proxy: if is_own { view.kube_proxy } else { report.and_then(|report| report.kube_proxy) },
             forwards: if is_own { Some(&view.forwards) } else { report.map(|report| &report.forwards) },
             report,
+            restarting: memory.restarts.nodes.get(name).cloned(),
         });
     }
     candidates

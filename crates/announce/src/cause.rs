@@ -239,7 +239,8 @@ impl fmt::Display for WithholdCause {
                 f.write_str("externalTrafficPolicy is Local, and no endpoint on this node can accept connections")
             }
             Self::KubeProxyNotReady { .. } => f.write_str(
-                "waiting up to 2 s for kube-proxy on this node to serve the Service before announcing the address",
+                "waiting for kube-proxy on this node to serve the Service before announcing the address; this takes up \
+                 to 2 s, or a minute while another node serves the address",
             ),
             Self::NetworkUnavailable => f.write_str(
                 "the node has the NetworkUnavailable condition or taint, and another node can announce this address; \

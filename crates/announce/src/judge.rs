@@ -18,7 +18,7 @@ use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
-use crate::serving::{nodes_with_endpoint, unserved};
+use crate::serving::{Choices, nodes_with_endpoint, unserved};
 use crate::vips::Vip;
 use crate::{LocalView, Snapshot, WithholdCause};
 
@@ -169,11 +169,11 @@ impl<'j> Judgment<'j> {
     }
 
     /// The Services that the routes of this vip do not serve, if this node is the one that reports them.
-    pub(crate) fn unserved_in_bgp(&self, snapshot: &Snapshot, view: &LocalView) -> Vec<WithholdCause> {
+    pub(crate) fn unserved_in_bgp(&self, view: &LocalView) -> Vec<WithholdCause> {
         if !self.vip.may_need_different_nodes() {
             return Vec::new();
         }
-        let mut advertising = self.eip_rules.able_nodes(snapshot, self.candidates, self.vip.address);
+        let mut advertising = self.eip_rules.able_nodes(self.candidates, self.vip.address);
         advertising.intersect(&self.nodes);
         let is_reporter = reports_for(&advertising, self.vip.address, self.candidates, view);
         if is_reporter { unserved(self.candidates, self.vip, &advertising) } else { Vec::new() }
@@ -265,7 +265,7 @@ impl<'a> Judge<'a> {
         let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
         let eip_rules = self.get_or_build_rules(eip);
         let with_endpoint =
-            nodes_with_endpoint(candidates, vip, || eip_rules.able_nodes(snapshot, candidates, vip.address))?;
+            nodes_with_endpoint(candidates, vip, || eip_rules.choices_for_sharing(candidates, vip, owner))?;
         let rules = eip_rules.for_vip(candidates, vip, owner, with_endpoint);
 
         let nodes = candidates.all.clone();
@@ -450,8 +450,8 @@ impl<'a> EipRules<'a> {
         Some(self.choice.allows_own(&candidate.nics, route))
     }
 
-    /// The nodes that could announce the vip if they had an endpoint. All speakers must agree, so the reports decide.
-    fn able_nodes(&self, snapshot: &Snapshot, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {
+    /// The nodes that could announce the vip if they had an endpoint.
+    fn able_nodes(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {
         if self.is_layer2 {
             let on_subnet = candidates.union(self.subnets_with(vip));
             let mut nodes = if on_subnet.is_empty() { self.with_off_subnet.clone() } else { on_subnet };
@@ -459,14 +459,23 @@ impl<'a> EipRules<'a> {
             return nodes;
         }
 
-        let carries_vip = |(peer, families): (&String, &BTreeSet<IpFamily>)| {
-            self.eip.routes.allows(peer) && families.contains(&IpFamily::of(vip))
-        };
-        let with_session = NodeSet::of(&candidates.nodes, |one| {
-            let report = snapshot.speakers.get(one.name).filter(|report| report.shows_usable_sessions());
-            report.is_some_and(|report| report.bgp.established.iter().any(carries_vip))
-        });
+        let with_session = NodeSet::of(&candidates.nodes, |one| one.has_routes(self.eip, IpFamily::of(vip)));
         self.selected.overlap(&with_session).unwrap_or_else(|| self.selected.clone())
+    }
+
+    /// The nodes among which the Services of a shared vip choose.
+    fn choices_for_sharing(&self, candidates: &Candidates<'_>, vip: &Vip<'_>, owner: Option<usize>) -> Choices {
+        let mut preferred = Vec::new();
+        // A node that uses only its own pods needs no other node.
+        if !vip.is_local() {
+            preferred.extend(candidates.faults.nodes_able_to_serve(vip));
+            preferred.push(candidates.connected.clone());
+        }
+        preferred.push(candidates.not_drained.clone());
+        if let Some(links) = self.links_for(candidates, vip.address) {
+            preferred.extend(link_preferences(links, owner));
+        }
+        Choices { able: self.able_nodes(candidates, vip.address), preferred }
     }
 
     /// Each rule in order, with the nodes that pass.

@@ -56,13 +56,13 @@ mod vips;
 #[path = "../tests/site/mod.rs"]
 mod site;
 
-pub use bgp::{BgpIdentity, BgpPlan, SHUTDOWN_WAIT, SessionSpec};
+pub use bgp::{BgpIdentity, BgpPlan, Restarts, SHUTDOWN_WAIT, SessionSpec};
 pub use boot::Boot;
 pub use cause::WithholdCause;
 pub use decide::Announcements;
 pub use drain::{Drain, drain};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
-pub use local_view::{Established, ExcludeLabel, LocalView, ProxyProbe};
+pub use local_view::{Established, ExcludeLabel, LocalView, ProxyAnswer, ProxyProbe};
 pub use memory::Memory;
 pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;

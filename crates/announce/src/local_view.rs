@@ -39,6 +39,8 @@ pub struct Established {
     pub local_address: IpAddr,
     pub families: BTreeSet<IpFamily>,
     pub router: RouterIdentity,
+    /// True if graceful restart was negotiated.
+    pub keeps_routes: bool,
 }
 
 /// A probe to kube-proxy on this node: does it serve this Service?
@@ -48,6 +50,15 @@ pub struct ProxyProbe {
     pub address: SocketAddr,
     /// When the vip began to wait. The answer to an earlier probe does not count.
     pub since: Timestamp,
+}
+
+/// What kube-proxy has answered to a [`ProxyProbe`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProxyAnswer {
+    /// Status 503.
+    NotYet,
+    /// Status 200.
+    Serves,
 }
 
 /// What one speaker knows beside the snapshot.
@@ -63,6 +74,8 @@ pub struct LocalView {
     pub default_next_hops: BTreeSet<DefaultGateway>,
     /// The nodes that are alive and ready, including this node.
     pub candidates: BTreeSet<NodeName>,
+    /// The other nodes that are no candidates, because their speakers have said in a hello that they exit.
+    pub exited: BTreeSet<NodeName>,
     /// The nodes whose link to the cluster has a fault, by their hellos. This node may be one of them.
     pub faults: BTreeMap<NodeName, Health>,
     /// For each LAN of this node: the nodes whose links there are not good. This node may be one of them.
@@ -93,8 +106,10 @@ pub struct LocalView {
     /// The aggregates without a discard route in the kernel. The node sends packets for their unused addresses back to
     /// a router.
     pub looping: BTreeSet<Prefix>,
-    /// The probes that kube-proxy on this node has answered with yes.
-    pub proxy_serves: BTreeSet<ProxyProbe>,
+    /// The last answer of kube-proxy on this node to each probe.
+    pub proxy_answers: BTreeMap<ProxyProbe, ProxyAnswer>,
+    /// Of the vips that wait for kube-proxy: those that another node owns or offers in Layer 2.
+    pub answered_by_others: BTreeSet<IpAddr>,
     pub exclude_label: ExcludeLabel,
 }
 
@@ -109,6 +124,7 @@ impl LocalView {
             gateways: BTreeSet::new(),
             default_next_hops: BTreeSet::new(),
             candidates: BTreeSet::new(),
+            exited: BTreeSet::new(),
             faults: BTreeMap::new(),
             bad_links: BTreeMap::new(),
             current_since: None,
@@ -123,7 +139,8 @@ impl LocalView {
             receives_forwarded: false,
             established: BTreeMap::new(),
             looping: BTreeSet::new(),
-            proxy_serves: BTreeSet::new(),
+            proxy_answers: BTreeMap::new(),
+            answered_by_others: BTreeSet::new(),
             exclude_label: ExcludeLabel::default(),
         }
     }

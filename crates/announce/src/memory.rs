@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
 
 use crate::owners::Owners;
-use crate::{Boot, SessionSpec};
+use crate::{Boot, Restarts, SessionSpec};
 
 /// What a speaker remembers from one decision to the next. Lost when the process ends.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -37,8 +37,10 @@ pub struct Memory {
     pub not_ready_since: BTreeMap<NodeName, Timestamp>,
     /// The nodes that this speaker has seen with a working network, and since when each has none.
     pub disconnected_since: BTreeMap<NodeName, Option<Timestamp>>,
-    /// Whether kube-proxy serves each vip that has an endpoint on this node and policy Local.
-    pub proxied: BTreeMap<IpAddr, Proxied>,
+    /// Whether kube-proxy serves each Service that has an endpoint on this node and policy Local. The key is the vip
+    /// and the Service's `healthCheckNodePort`.
+    pub proxied: BTreeMap<(IpAddr, u16), Proxied>,
+    pub restarts: Restarts,
     /// True before the first decision, if another speaker ran on this node since the last boot. Routers may still have
     /// the routes of that speaker, so no vip waits for kube-proxy.
     pub follows_another: bool,
@@ -46,11 +48,11 @@ pub struct Memory {
     pub boot: Option<Boot>,
 }
 
-/// Whether kube-proxy on this node serves a vip.
+/// Whether kube-proxy on this node serves a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proxied {
-    /// kube-proxy has not confirmed yet that it serves the Services.
+    /// kube-proxy has not confirmed yet that it serves the Service.
     WaitsSince(Timestamp),
-    /// kube-proxy has confirmed it, or the vip has waited for `KUBE_PROXY_WAIT`, or this node announced the vip before.
+    /// kube-proxy has confirmed it, or the wait has reached its limit, or this node announced the vip before.
     Served,
 }

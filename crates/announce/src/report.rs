@@ -82,6 +82,7 @@ fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpRep
         established: view.established.iter().map(|(peer, up)| (peer.clone(), up.families.clone())).collect(),
         routers: plan.sessions.iter().filter_map(|(peer, session)| Some((peer.clone(), session.router?))).collect(),
         booting: plan.is_booting,
+        kept: BTreeMap::new(),
         identity: None,
         sessions: BTreeMap::new(),
         down: BTreeMap::new(),

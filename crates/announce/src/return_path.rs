@@ -258,12 +258,14 @@ mod tests {
         assert_eq!(decided.arrivals, [("eth0".into(), [ip("10.0.0.0"), ip("10.15.255.255"), FAR].into())].into());
 
         let session = crate::Established {
+            keeps_routes: false,
             local_address: node_address(0),
             families: [IpFamily::V4].into(),
             router: crate::site::router(0),
         };
         view.established.insert("leaf".to_owned(), session);
         let route = crate::bgp::VipRoute {
+            is_drained: false,
             is_last_resort: false,
             eip: site.eips.values().next().unwrap().clone(),
             service: site.services.keys().next().unwrap().clone(),

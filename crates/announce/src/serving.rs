@@ -1,7 +1,7 @@
 //! Which nodes can serve the Services of a vip.
 //!
 //! Services with `Local` may have their pods on different nodes. Then the vip belongs on a node that serves all of them,
-//! or else the Services that have held it longest.
+//! or else the Services that have held it longest. A later Service never holds an older one on a bad node.
 
 use std::borrow::Cow;
 
@@ -16,19 +16,38 @@ use crate::vips::Vip;
 /// A message names at most this many other Services.
 const MAX_NAMED: usize = 3;
 
+/// The nodes that could announce a shared vip, if they had the endpoints.
+pub(crate) struct Choices {
+    pub(crate) able: NodeSet,
+    /// The nodes that pass each rule against a bad node, such as a drain. The most important rule is first.
+    pub(crate) preferred: Vec<NodeSet>,
+}
+
+impl Choices {
+    /// The best of these nodes. Empty if none is able.
+    fn best_of(&self, nodes: &NodeSet) -> NodeSet {
+        let mut best = nodes.clone();
+        best.intersect(&self.able);
+        for preferred in &self.preferred {
+            best = best.overlap(preferred).unwrap_or(best);
+        }
+        best
+    }
+}
+
 /// The nodes that the endpoints allow to announce the vip. Fails if no Service has a usable endpoint.
 ///
-/// `able` gives the nodes that could announce the vip otherwise. Each Service narrows them, unless none would remain.
+/// Each Service of a shared vip narrows the `choices`, unless none of the best would remain.
 pub(crate) fn nodes_with_endpoint<'a>(
     candidates: &'a Candidates<'_>,
     vip: &Vip<'_>,
-    able: impl FnOnce() -> NodeSet,
+    choices: impl FnOnce() -> Choices,
 ) -> Result<Cow<'a, NodeSet>, WithholdCause> {
     if vip.is_served_without_endpoints {
         return Ok(Cow::Borrowed(&candidates.all));
     }
     if vip.may_need_different_nodes()
-        && let Some(common) = common_nodes(candidates, vip, &able())
+        && let Some(common) = common_nodes(candidates, vip, &choices())
     {
         return Ok(Cow::Owned(common));
     }
@@ -45,19 +64,19 @@ pub(crate) fn nodes_with_endpoint<'a>(
     })
 }
 
-/// The nodes that serve the oldest holder, and as many later ones as possible. `able` has the nodes that can announce
-/// the vip. Returns `None` if none of them has a pod of these Services.
-fn common_nodes(candidates: &Candidates<'_>, vip: &Vip<'_>, able: &NodeSet) -> Option<NodeSet> {
+/// The nodes that serve the oldest holder, and as many later ones as possible. Returns `None` if no able node has a pod
+/// of these Services.
+fn common_nodes(candidates: &Candidates<'_>, vip: &Vip<'_>, choices: &Choices) -> Option<NodeSet> {
     let mut common: Option<NodeSet> = None;
     for (service, nodes) in nodes_by_service(candidates, vip) {
         // The controller never separates Services that share already, so their consent may have ended.
         if service.id != vip.service.id && !service.shares_nodes_with(vip.service) {
             continue;
         }
-        if let Some(remaining) = common.as_ref().unwrap_or(&candidates.all).overlap(&nodes)
-            && remaining.overlap(able).is_some()
-        {
-            common = Some(remaining);
+        // The oldest holder takes any node that has its pod.
+        let acceptable = common.as_ref().map_or_else(|| choices.able.clone(), |common| choices.best_of(common));
+        if acceptable.overlap(&nodes).is_some() {
+            common = common.as_ref().unwrap_or(&candidates.all).overlap(&nodes);
         }
     }
     common

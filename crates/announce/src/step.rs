@@ -14,8 +14,8 @@ use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, Snapshot
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
     pub announcements: Announcements,
-    /// The probes for kube-proxy on this node. The caller repeats each until the answer is yes, and puts it into
-    /// [`LocalView::proxy_serves`].
+    /// The probes for kube-proxy on this node. The caller repeats each until the answer is yes, and puts the answers
+    /// into [`LocalView::proxy_answers`].
     pub probes: BTreeSet<ProxyProbe>,
     pub(crate) owners: Arc<Owners>,
     /// When the next round is due if nothing changes before.
@@ -31,9 +31,11 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     remember_exclusion(snapshot, view, memory);
     health::remember_services(&vips, view, memory, now);
     memory.boot = memory.boot.and_then(|boot| boot.advanced(snapshot, view, now));
+    memory.restarts.update(snapshot, view, memory.follows_another, now);
     let probes = kube_proxy::update_waits(&vips, snapshot, view, memory, now);
 
     let mut announcements = decide_on(&vips, snapshot, view, memory, now);
+    announcements.report.bgp.kept = memory.restarts.kept_by_routers(&announcements.bgp, view);
     remember_routes(&announcements, memory);
     memory.sessions.clone_from(&announcements.bgp.sessions);
 
@@ -42,7 +44,8 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
         owners.all().filter(|(_, node)| **node == view.node).map(|(vip, _)| vip).collect();
 
     let boot_ends_at = memory.boot.and_then(|boot| boot.ends_at);
-    let deadlines = [announcements.wake_at, memory.kube_proxy_due(), boot_ends_at, owners.next_change()];
+    let deadlines =
+        [announcements.wake_at, memory.kube_proxy_due(now), memory.restarts.due, boot_ends_at, owners.next_change()];
     Step { announcements, probes, owners, wake_at: deadlines.into_iter().flatten().min() }
 }
 

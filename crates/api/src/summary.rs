@@ -132,6 +132,9 @@ pub struct SummarySession {
     /// The negotiated families: `IPv4`, `IPv6`. Absent while the session is down.
     #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub families: Option<Vec<String>>,
+    /// The families whose routes the router keeps while the speaker restarts. Without `families`, it does so now.
+    #[schemars(extend("maxItems" = MAX_FAMILIES))]
+    pub kept_families: Option<Vec<String>>,
     /// The router's AS number in the current or most recent session.
     pub peer_as: Option<Asn>,
     /// The peer's router ID in the current or most recent session.

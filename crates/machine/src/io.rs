@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, LostNodes, ProxyProbe, Snapshot, Step};
+use ironlb_announce::{Drain, Established, LostNodes, ProxyAnswer, ProxyProbe, Snapshot, Step};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
@@ -22,7 +22,7 @@ pub struct LocalFacts {
     pub default_next_hops: BTreeSet<DefaultGateway>,
     pub established: BTreeMap<String, Established>,
     pub looping: BTreeSet<Prefix>,
-    pub proxy_serves: BTreeSet<ProxyProbe>,
+    pub proxy_answers: BTreeMap<ProxyProbe, ProxyAnswer>,
     pub kube_proxy: Option<bool>,
     pub forwards: BTreeSet<IpFamily>,
     pub receives_forwarded: bool,

@@ -189,6 +189,8 @@ pub struct BgpReport {
     pub sessions: BTreeMap<String, NodeSession>,
     /// The BgpPeers with an established session, by name, and the negotiated families.
     pub established: BTreeMap<String, BTreeSet<IpFamily>>,
+    /// See [`BgpSummary::kept`](crate::BgpSummary::kept). Not set in reports that were read from a Speaker object.
+    pub kept: BTreeMap<String, BTreeSet<IpFamily>>,
     /// The router of each BgpPeer, by name. If the session is down, the last router.
     pub routers: BTreeMap<String, RouterIdentity>,
     /// True if the node has just booted. It then advertises only the vips that its routers do not have from other

@@ -50,6 +50,9 @@ pub struct SpeakerSummary {
 pub struct BgpSummary {
     /// The BgpPeers with an established session, by name, and the negotiated families.
     pub established: BTreeMap<String, BTreeSet<IpFamily>>,
+    /// The BgpPeers that keep the routes of the node while its speaker restarts, and the families. A BgpPeer that is
+    /// not in `established` does so now.
+    pub kept: BTreeMap<String, BTreeSet<IpFamily>>,
     /// The router of each BgpPeer, by name. If the session is down, the last router.
     pub routers: BTreeMap<String, RouterIdentity>,
     /// True if the node has just booted.
@@ -97,6 +100,7 @@ impl From<&SpeakerReport> for SpeakerSummary {
             blocked_paths: report.blocked_paths.clone(),
             bgp: BgpSummary {
                 established: report.bgp.established.clone(),
+                kept: report.bgp.kept.clone(),
                 routers: report.bgp.routers.clone(),
                 booting: report.bgp.booting,
             },

@@ -3,12 +3,12 @@
 //!
 //! Also asks now and then whether kube-proxy works at all, and with which settings.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_announce::{ProxyMode, ProxyProbe};
+use ironlb_announce::{ProxyAnswer, ProxyMode, ProxyProbe};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -44,19 +44,21 @@ const LAST_CHANGE: &str = "kubeproxy_sync_proxy_rules_last_queued_timestamp_seco
 const BETWEEN_CHECKS: Duration = Duration::from_secs(10);
 const MISSING_ANSWERS: u32 = 3;
 
+type Answers = BTreeMap<ProxyProbe, ProxyAnswer>;
+
 #[derive(Debug)]
 pub(crate) struct KubeProxy {
     probes: watch::Sender<BTreeSet<ProxyProbe>>,
-    serves: watch::Receiver<BTreeSet<ProxyProbe>>,
+    answers: watch::Receiver<Answers>,
     works: watch::Receiver<Option<bool>>,
 }
 
 impl KubeProxy {
     pub(crate) fn start(tasks: &mut JoinSet<&'static str>) -> Self {
         let (probes, asked) = watch::channel(BTreeSet::new());
-        let (answers, serves) = watch::channel(BTreeSet::new());
+        let (answered, answers) = watch::channel(Answers::new());
         tasks.spawn(async move {
-            ask(asked, answers).await;
+            ask(asked, answered).await;
             "kube-proxy Service probes"
         });
 
@@ -65,7 +67,7 @@ impl KubeProxy {
             check(HEALTH, BETWEEN_CHECKS, checked).await;
             "kube-proxy health checks"
         });
-        Self { probes, serves, works }
+        Self { probes, answers, works }
     }
 
     /// True if kube-proxy works. `None` before this is known.
@@ -78,15 +80,15 @@ impl KubeProxy {
         send_if_changed(&self.probes, probes);
     }
 
-    /// The probes to which the answer was yes.
-    pub(crate) fn serves(&mut self) -> BTreeSet<ProxyProbe> {
-        self.serves.borrow_and_update().clone()
+    /// The last answer to each probe. It stays if a later request fails, because a busy kube-proxy answers late.
+    pub(crate) fn answers(&mut self) -> Answers {
+        self.answers.borrow_and_update().clone()
     }
 
     /// Waits for a change of an answer. Cancel safe.
     pub(crate) async fn changed(&mut self) {
         let changed = tokio::select! {
-            changed = self.serves.changed() => changed,
+            changed = self.answers.changed() => changed,
             changed = self.works.changed() => changed,
         };
         if changed.is_err() {
@@ -97,16 +99,17 @@ impl KubeProxy {
 }
 
 /// Runs until the speaker drops its end of the channels.
-async fn ask(mut probes: watch::Receiver<BTreeSet<ProxyProbe>>, answers: watch::Sender<BTreeSet<ProxyProbe>>) {
+async fn ask(mut probes: watch::Receiver<BTreeSet<ProxyProbe>>, answers: watch::Sender<Answers>) {
     loop {
         let asked = probes.borrow_and_update().clone();
         // Forgets the answers that are no longer needed, without waking the speaker.
-        answers.send_if_modified(|served| {
-            served.retain(|probe| asked.contains(probe));
+        answers.send_if_modified(|known| {
+            known.retain(|probe, _| asked.contains(probe));
             false
         });
 
-        let open: Vec<ProxyProbe> = asked.difference(&answers.borrow()).copied().collect();
+        let mut known = answers.borrow().clone();
+        let open: Vec<_> = asked.into_iter().filter(|probe| known.get(probe) != Some(&ProxyAnswer::Serves)).collect();
         if open.is_empty() {
             if probes.changed().await.is_err() {
                 return;
@@ -114,10 +117,8 @@ async fn ask(mut probes: watch::Receiver<BTreeSet<ProxyProbe>>, answers: watch::
             continue;
         }
 
-        let mut newly_served = ask_each(open).await;
-        if !newly_served.is_empty() {
-            answers.send_modify(|served| served.append(&mut newly_served));
-        }
+        known.extend(ask_each(open).await);
+        send_if_changed(&answers, known);
 
         tokio::select! {
             changed = probes.changed() => if changed.is_err() { return },
@@ -148,32 +149,36 @@ async fn check(address: SocketAddr, pause: Duration, works: watch::Sender<Option
 /// is being deleted. Cilium serves only `/healthz`.
 async fn is_healthy(address: SocketAddr) -> bool {
     match get(address, "/livez", REQUEST_TIMEOUT).await {
-        Some((404, _)) => is_ok(address, "/healthz").await,
+        Some((404, _)) => answer_of(address).await == Some(ProxyAnswer::Serves),
         response => matches!(response, Some((200, _))),
     }
 }
 
-/// Asks each probe once. Returns those to which the answer is yes.
-async fn ask_each(probes: Vec<ProxyProbe>) -> BTreeSet<ProxyProbe> {
+/// Asks each probe once.
+async fn ask_each(probes: Vec<ProxyProbe>) -> Answers {
     let mut probes = probes.into_iter();
-    let mut served = BTreeSet::new();
+    let mut answers = Answers::new();
     let mut requests = JoinSet::new();
     loop {
         while requests.len() < AT_ONCE
             && let Some(probe) = probes.next()
         {
-            requests.spawn(async move { is_ok(probe.address, "/healthz").await.then_some(probe) });
+            requests.spawn(async move { Some((probe, answer_of(probe.address).await?)) });
         }
         match requests.join_next().await {
-            Some(answer) => served.extend(answer.ok().flatten()),
-            None => return served,
+            Some(answer) => answers.extend(answer.ok().flatten()),
+            None => return answers,
         }
     }
 }
 
-/// True if this path returns status 200. Another proxy than kube-proxy may not listen there.
-async fn is_ok(address: SocketAddr, path: &str) -> bool {
-    matches!(get(address, path, REQUEST_TIMEOUT).await, Some((200, _)))
+/// `None` if the port gives no answer of kube-proxy. Another proxy may not listen there.
+async fn answer_of(address: SocketAddr) -> Option<ProxyAnswer> {
+    match get(address, "/healthz", REQUEST_TIMEOUT).await? {
+        (200, _) => Some(ProxyAnswer::Serves),
+        (503, _) => Some(ProxyAnswer::NotYet),
+        _ => None,
+    }
 }
 
 /// What the nftables rules need to know of kube-proxy.
@@ -306,6 +311,29 @@ mod tests {
         }
     }
 
+    /// Answers with this status until the speaker has exactly this answer.
+    async fn answer_until(
+        proxy: &mut KubeProxy,
+        listener: &TcpListener,
+        status: &str,
+        want: (ProxyProbe, ProxyAnswer),
+    ) {
+        let server = async {
+            loop {
+                serve(listener, &[status]).await;
+            }
+        };
+        let speaker = async {
+            while proxy.answers() != [want].into() {
+                proxy.changed().await;
+            }
+        };
+        tokio::select! {
+            () = server => {}
+            ended = timeout(Duration::from_mins(1), speaker) => ended.unwrap(),
+        }
+    }
+
     async fn listener() -> (TcpListener, SocketAddr) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -322,17 +350,15 @@ mod tests {
         let mut tasks = JoinSet::new();
         let mut kube_proxy = KubeProxy::start(&mut tasks);
         kube_proxy.ask([probe(address), probe(unused.local_addr().unwrap())].into());
-        serve(&listener, &["503 Service Unavailable", "503 Service Unavailable", "200 OK"]).await;
-        kube_proxy.changed().await;
-        assert_eq!(kube_proxy.serves(), [probe(address)].into());
+        answer_until(&mut kube_proxy, &listener, "503 Service Unavailable", (probe(address), ProxyAnswer::NotYet))
+            .await;
+        answer_until(&mut kube_proxy, &listener, "200 OK", (probe(address), ProxyAnswer::Serves)).await;
         assert!(timeout(3 * RETRY, listener.accept()).await.is_err(), "asked again after the yes");
 
         // A later probe about the same Service has no answer yet.
         let later = ProxyProbe { address, since: Timestamp::from_millis(8) };
         kube_proxy.ask([later].into());
-        serve(&listener, &["503 Service Unavailable", "200 OK"]).await;
-        kube_proxy.changed().await;
-        assert_eq!(kube_proxy.serves(), [later].into());
+        answer_until(&mut kube_proxy, &listener, "200 OK", (later, ProxyAnswer::Serves)).await;
 
         drop(kube_proxy);
         assert_eq!(tasks.join_next().await.unwrap().unwrap(), "kube-proxy Service probes");
@@ -423,7 +449,7 @@ mod tests {
             servers.spawn(async move { serve(&listener, &["200 OK"]).await });
             probes.push(ProxyProbe { address, since: Timestamp::from_millis(millis) });
         }
-        assert_eq!(ask_each(probes.clone()).await, probes.into_iter().collect());
+        assert!(ask_each(probes.clone()).await.into_keys().eq(BTreeSet::from_iter(probes)));
         assert!(servers.join_all().await.len() == 40);
     }
 }

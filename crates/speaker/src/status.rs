@@ -140,7 +140,8 @@ impl SpeakerFacts {
 /// The status of the SpeakerSummary.
 pub(crate) fn summary(report: &SpeakerReport, unusable: &UnusableGateways) -> SummaryStatus {
     let summary = SpeakerSummary::from(report);
-    let peers: BTreeSet<&String> = summary.bgp.routers.keys().chain(summary.bgp.established.keys()).collect();
+    let peers: BTreeSet<&String> =
+        summary.bgp.routers.keys().chain(summary.bgp.established.keys()).chain(summary.bgp.kept.keys()).collect();
     let interfaces = summary.interfaces.iter().map(|interface| SummaryInterface {
         name: interface.name.to_string(),
         alternative_names: texts(&interface.alternative_names),
@@ -170,6 +171,7 @@ fn session_summary(bgp: &BgpSummary, peer: &str) -> SummarySession {
     SummarySession {
         peer: peer.to_owned(),
         families: bgp.established.get(peer).map(|families| texts(families).unwrap_or_default()),
+        kept_families: bgp.kept.get(peer).and_then(texts),
         peer_as: router.map(|router| router.asn.get().into()),
         peer_router_id: router.map(|router| router.id.to_string()),
     }
@@ -392,6 +394,7 @@ mod tests {
             key_id: Some("key".to_owned()),
             bgp: BgpReport {
                 established: [("up".to_owned(), [IpFamily::V6].into())].into(),
+                kept: [("restarts".to_owned(), [IpFamily::V4].into())].into(),
                 routers: [("up".to_owned(), router), ("down".to_owned(), router)].into(),
                 booting: true,
                 advertised: [owned].into(),

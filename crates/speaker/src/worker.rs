@@ -192,7 +192,7 @@ impl Worker {
             default_next_hops: self.routes.default_next_hops().clone(),
             established: context.bgp.established(),
             looping: self.aggregates.looping().clone(),
-            proxy_serves: context.kube_proxy.serves(),
+            proxy_answers: context.kube_proxy.answers(),
             kube_proxy: context.kube_proxy.works(),
             stale_since,
             last_contact,

@@ -83,6 +83,9 @@ pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerSummary {
         if let Some(families) = &session.families {
             bgp.established.insert(session.peer.clone(), families.iter().filter_map(|name| family_of(name)).collect());
         }
+        if let Some(families) = &session.kept_families {
+            bgp.kept.insert(session.peer.clone(), families.iter().filter_map(|name| family_of(name)).collect());
+        }
         if let Some(router) = identity(session.peer_as, session.peer_router_id.as_deref()) {
             bgp.routers.insert(session.peer.clone(), router);
         }
@@ -260,6 +263,7 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
         sessions: sessions.iter().map(|session| (session.peer.clone(), node_session(session))).collect(),
         refused,
         routers: sessions.iter().filter_map(|session| Some((session.peer.clone(), router(session)?))).collect(),
+        kept: BTreeMap::new(),
         booting: given.booting.unwrap_or(false),
         established: established.into_iter().map(|session| (session.peer.clone(), families(session))).collect(),
         down: down.into_iter().map(|session| (session.peer.clone(), why_down(session))).collect(),

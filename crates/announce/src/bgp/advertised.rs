@@ -32,6 +32,9 @@ pub struct VipRoute {
     pub others: BTreeSet<NodeName>,
     /// True if a better node advertises the vip too, perhaps to other routers.
     pub has_better_node: bool,
+    /// True if this node is drained. Routers then prefer other routes. A plain cordon does not do that, because open
+    /// connections do not survive a move to another subnet.
+    pub is_drained: bool,
     /// True if this node cannot reach the endpoints on other nodes. Routers then use its route only if they have no
     /// other.
     pub is_last_resort: bool,
@@ -59,7 +62,7 @@ pub(super) fn select_routes<'v>(
     sessions: &BTreeMap<String, SessionSpec>,
     now: Timestamp,
 ) -> Selection {
-    let candidates = Candidates::new(snapshot, view, memory, now);
+    let candidates = Candidates::with_restarting(snapshot, view, memory, now);
     let mut judge = Judge::bgp(snapshot, view, &candidates);
     let inputs = Inputs::new(snapshot, view, memory, &candidates, sessions, now);
     // By the address of the Eip in memory. Never iterated.
@@ -83,7 +86,7 @@ pub(super) fn select_routes<'v>(
             selection.reported.insert(vip.address);
         }
 
-        let unserved = judgment.unserved_in_bgp(snapshot, view);
+        let unserved = judgment.unserved_in_bgp(view);
         selection.unserved.extend(unserved.into_iter().map(|cause| (vip.address, cause)));
 
         match inputs.route_for(vip, judgment, facts) {
@@ -192,12 +195,13 @@ impl<'a> Inputs<'a> {
 
         // A route that this node leaves to better nodes stays until its graceful shutdown has ended.
         let mut withdraw_at = None;
+        let is_drained = !candidates.not_drained.contains(own);
         if let Some(reason) = self.why_left_to_others(own, &nodes, &facts.served_by) {
             withdraw_at = self.end_of_graceful_shutdown(vip.address);
             if withdraw_at.is_none() {
                 return Err(reason);
             }
-        } else if !candidates.not_drained.contains(own) {
+        } else if is_drained {
             remarks.insert(Remark::DrainRefusedLast);
         }
 
@@ -208,6 +212,7 @@ impl<'a> Inputs<'a> {
             weight: (vip.is_local() && eip.routes.weighted).then(|| weight(view, vip)),
             others: self.other_next_hops(own, &nodes),
             has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
+            is_drained,
             is_last_resort: candidates.faults.lowers_preference(vip),
             withdraw_at,
             remarks: remarks.into_iter().collect(),

@@ -147,7 +147,7 @@ fn establish(fabric: &mut Fabric, up: &[(bool, BTreeSet<IpFamily>)]) {
                 // Two racks, each with its own unnumbered router.
                 _ => 100 + n % 2,
             });
-            view.established.insert(name.clone(), Established { local_address, families, router });
+            view.established.insert(name.clone(), Established { local_address, families, router, keeps_routes: false });
         }
         let report = Arc::make_mut(fabric.snapshot.speakers.get_mut(&view.node).unwrap());
         report.bgp.routers = view.established.iter().map(|(name, session)| (name.clone(), session.router)).collect();

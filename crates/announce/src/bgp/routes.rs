@@ -19,17 +19,29 @@ use crate::{BgpPlan, Snapshot};
 /// the bandwidth print the number of endpoints. Chosen: only the proportion between nodes matters.
 const BANDWIDTH_OF_AN_ENDPOINT: u64 = 125_000;
 
-/// A route of last resort has the own AS number this many times more. Many routers ignore GRACEFUL_SHUTDOWN unless they
-/// are configured for it. Chosen: more than the AS paths to two racks differ.
-const LAST_RESORT_PREPEND: u8 = 3;
+/// The route of a drained node has the own AS number this many times more. Many routers ignore GRACEFUL_SHUTDOWN unless
+/// they are configured for it. Chosen: more than the AS paths to two racks differ.
+const DRAINED_PREPEND: u8 = 3;
 
-/// How much routers should prefer a route.
+/// How much routers should prefer other routes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
-    Usual,
-    /// The route is withdrawn soon.
-    Leaving,
-    LastResort,
+struct Lowering {
+    local_pref: u32,
+    prepend: u8,
+}
+
+impl Lowering {
+    /// A drained node still serves, so it comes before a node that cannot reach the endpoints.
+    fn of(route: &VipRoute) -> Option<Self> {
+        // RFC 8326 section 3: a low local preference; "The RECOMMENDED value is 0."
+        if route.is_last_resort {
+            Some(Self { local_pref: 0, prepend: 2 * DRAINED_PREPEND })
+        } else if route.withdraw_at.is_some() {
+            Some(Self { local_pref: 0, prepend: if route.is_drained { DRAINED_PREPEND } else { 0 } })
+        } else {
+            route.is_drained.then_some(Self { local_pref: 1, prepend: DRAINED_PREPEND })
+        }
+    }
 }
 
 /// Makes the routes of one session.
@@ -39,7 +51,7 @@ pub(super) struct Export<'a> {
     policy: Option<&'a Policy>,
     addresses: policy::SessionAddresses,
     /// The attributes made so far, because 1,000 vips of one Eip share them.
-    attributes: BTreeMap<(*const Eip, Standing, Option<u32>, NextHop), Arc<RouteAttributes>>,
+    attributes: BTreeMap<(*const Eip, Option<Lowering>, Option<u32>, NextHop), Arc<RouteAttributes>>,
 }
 
 impl<'a> Export<'a> {
@@ -83,13 +95,9 @@ impl<'a> Export<'a> {
 
     /// The attributes before the policy.
     fn get_or_build_shared(&mut self, vip: &VipRoute, next_hop: NextHop, weight: Option<u32>) -> Arc<RouteAttributes> {
-        let standing = match vip {
-            VipRoute { is_last_resort: true, .. } => Standing::LastResort,
-            VipRoute { withdraw_at: Some(_), .. } => Standing::Leaving,
-            _ => Standing::Usual,
-        };
-        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), standing, weight, next_hop));
-        Arc::clone(shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, standing, weight, next_hop))))
+        let lowering = Lowering::of(vip);
+        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), lowering, weight, next_hop));
+        Arc::clone(shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, lowering, weight, next_hop))))
     }
 
     /// `None` if the policy rejects the route.
@@ -199,7 +207,7 @@ fn local_address(session: &SessionSpec, node: Option<&Node>) -> IpAddr {
 fn attributes(
     eip: &Eip,
     session: &SessionSpec,
-    standing: Standing,
+    lowering: Option<Lowering>,
     weight: Option<u32>,
     next_hop: NextHop,
 ) -> RouteAttributes {
@@ -217,16 +225,14 @@ fn attributes(
     } = &eip.routes;
 
     let mut communities = communities.clone();
-    let is_lowered = standing != Standing::Usual;
-    if is_lowered {
+    if lowering.is_some() {
         communities.insert(GRACEFUL_SHUTDOWN);
     }
-    let extra_prepend = if standing == Standing::LastResort { LAST_RESORT_PREPEND } else { 0 };
+    let extra_prepend = lowering.map_or(0, |lowering| lowering.prepend);
     let prepend = if session.is_internal() { 0 } else { prepend.saturating_add(extra_prepend) };
 
     RouteAttributes {
-        // RFC 8326 section 3: a low local preference; "The RECOMMENDED value is 0."
-        local_pref: if is_lowered { Some(0) } else { *local_pref },
+        local_pref: lowering.map(|lowering| lowering.local_pref).or(*local_pref),
         med: *med,
         as_path: vec![session.local_asn; usize::from(prepend)],
         communities,

@@ -15,7 +15,7 @@ use crate::kube_proxy::KUBE_PROXY_WAIT;
 use crate::site::{
     edit_eip, edit_node, edit_service, endpoint, ip, node_name, put_endpoints, put_service, router, service, site, vip,
 };
-use crate::{Announcements, Established, step};
+use crate::{Announcements, Established, ProxyAnswer, step};
 
 mod boot;
 mod racks;
@@ -65,7 +65,7 @@ fn establish(snapshot: &mut Snapshot, n: u32, peers: &[&str]) {
 
 fn up(peer: &str, families: &[IpFamily]) -> (String, Established) {
     let families = families.iter().copied().collect();
-    (peer.to_owned(), Established { local_address: ip("10.255.0.1"), families, router: router(0) })
+    (peer.to_owned(), Established { local_address: ip("10.255.0.1"), families, router: router(0), keeps_routes: true })
 }
 
 fn view(n: u32, nodes: u32) -> LocalView {
@@ -717,6 +717,71 @@ fn make_local(snapshot: &mut Snapshot) {
     });
 }
 
+/// The second at which node 0 ends its wait for kube-proxy, which always gives this answer.
+fn end_of_wait(site: &Snapshot, mut view: LocalView, memory: &mut Memory, answer: Option<ProxyAnswer>) -> u64 {
+    let mut now = at(0);
+    loop {
+        let decided = step(site, &view, memory, now);
+        if decided.announcements.bgp.vips.contains_key(&vip(0)) {
+            return now.since(at(0)).as_secs();
+        }
+        let answers = decided.probes.iter().filter_map(|probe| Some((*probe, answer?))).collect();
+        if std::mem::replace(&mut view.proxy_answers, answers) == view.proxy_answers {
+            now = decided.wake_at.unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_node_waits_for_a_minute_only_while_kube_proxy_says_not_yet_and_another_node_serves() {
+    use ProxyAnswer::{NotYet, Serves};
+    type Row = (&'static str, fn(&mut Snapshot, &mut LocalView), Option<ProxyAnswer>, u64);
+    let rows: [Row; 7] = [
+        ("kube-proxy is slow", |_, _| {}, Some(NotYet), 60),
+        ("kube-proxy serves", |_, _| {}, Some(Serves), 0),
+        ("the port does not answer", |_, _| {}, None, 2),
+        ("the other node has no pod", |site, _| put_endpoints(site, "s0", &[0]), Some(NotYet), 2),
+        ("the other node has no session", |site, _| establish(site, 1, &[]), Some(NotYet), 2),
+        ("the other node is dead", |_, view| _ = view.candidates.remove(&node_name(1)), Some(NotYet), 2),
+        (
+            "the last owner still answers",
+            |site, view| {
+                put_endpoints(site, "s0", &[0]);
+                view.answered_by_others.insert(vip(0));
+            },
+            Some(NotYet),
+            60,
+        ),
+    ];
+    for (name, change, answer, seconds) in rows {
+        let (mut site, mut view) = (bgp_site(2, 1), view(0, 2));
+        make_local(&mut site);
+        put_endpoints(&mut site, "s0", &[0, 1]);
+        change(&mut site, &mut view);
+        assert_eq!(end_of_wait(&site, view, &mut Memory::default(), answer), seconds, "{name}");
+    }
+}
+
+#[test]
+fn a_drained_node_lowers_the_preference_of_a_route_that_it_must_keep() {
+    for policy in [TrafficPolicy::Cluster, TrafficPolicy::Local] {
+        for (drain, expected) in [
+            (None, (0, None, false)),
+            (Some(DrainCause::Annotation), (3, Some(1), true)),
+            (Some(DrainCause::Shutdown), (3, Some(1), true)),
+        ] {
+            let mut site = bgp_site(2, 1);
+            establish(&mut site, 1, &[]);
+            edit_service(&mut site, "s0", |service| service.traffic_policy = policy);
+            edit_node(&mut site, 0, |node| (node.cordoned, node.drain) = (true, drain));
+            let plan = decide_for(&site, &view(0, 2), &mut Memory::default(), at(1)).bgp;
+            let route = plan.routes("leaf1", None, &site, &node_name(0)).into_values().next().unwrap();
+            let found = (route.as_path.len(), route.local_pref, route.communities.contains(&GRACEFUL_SHUTDOWN));
+            assert_eq!(found, expected, "{policy:?} {drain:?}");
+        }
+    }
+}
+
 #[test]
 fn a_speaker_that_follows_another_does_not_wait_for_kube_proxy_at_first() {
     let mut snapshot = bgp_site(1, 2);
@@ -756,7 +821,8 @@ proptest! {
             let must = may_since.is_some_and(|since| was_advertised || now.since(since) >= KUBE_PROXY_WAIT);
             prop_assert!(is_advertised >= must && is_advertised <= may, "{is_advertised} {must} {may}");
             was_advertised = is_advertised;
-            view.proxy_serves = if is_served { step.probes } else { BTreeSet::new() };
+            let answer = if is_served { ProxyAnswer::Serves } else { ProxyAnswer::NotYet };
+            view.proxy_answers = step.probes.into_iter().map(|probe| (probe, answer)).collect();
         }
     }
 }
@@ -779,7 +845,7 @@ fn node_without_its_cluster_link_lowers_the_preference_of_routes_to_other_nodes_
         let found = (route.as_path.len(), route.local_pref, route.communities.contains(&GRACEFUL_SHUTDOWN));
         assert_eq!(
             found,
-            if is_lowered { (3, Some(0), true) } else { (0, None, false) },
+            if is_lowered { (6, Some(0), true) } else { (0, None, false) },
             "{carrier:?} {policy:?} {pods:?}"
         );
     }

@@ -76,6 +76,38 @@ fn a_common_node_that_may_not_announce_does_not_count() {
 }
 
 #[test]
+fn a_later_service_does_not_hold_the_oldest_on_a_bad_node() {
+    use ironlb_model::LinkQuality::{Doubtful, Lossy};
+    /// A name, the drained nodes, the bad links, and the node that is elected after node 0 has had the vip.
+    type Row = (&'static str, &'static [u32], &'static [(u32, ironlb_model::LinkQuality)], u32);
+    let rows: [Row; 7] = [
+        ("no fault", &[], &[], 0),
+        ("drained", &[0], &[], 1),
+        ("both are drained", &[0, 1], &[], 0),
+        ("lossy", &[], &[(0, Lossy)], 1),
+        ("doubtful", &[], &[(0, Doubtful)], 0),
+        ("both are lossy", &[], &[(0, Lossy), (1, Lossy)], 0),
+        ("lossy, and the other is drained", &[1], &[(0, Lossy)], 0),
+    ];
+    for (what, drained, links, expected) in rows {
+        let mut site = sharing(site(3, 0), &[("n/a", true, &[0, 1]), ("n/b", true, &[0])]);
+        for node in drained {
+            edit_node(&mut site, *node, |node| node.drain = Some(ironlb_model::DrainCause::Annotation));
+        }
+        let view = LocalView {
+            interfaces: interfaces(expected),
+            candidates: (0..3).map(node_name).collect(),
+            owners: [(vip(0), node_name(0))].into(),
+            bad_links: [("eth0".into(), links.iter().map(|(node, link)| (node_name(*node), *link)).collect())].into(),
+            ..LocalView::new(node_name(expected))
+        };
+        let decided = decide(&site, &view, &Memory::default(), Timestamp::ZERO);
+        let is_later_down = decided.report.withheld.iter().any(|why| why.service == ServiceId::parse("n/b"));
+        assert_eq!((decided.layer2.contains_key(&vip(0)), is_later_down), (true, expected == 1), "{what}");
+    }
+}
+
+#[test]
 fn the_message_names_only_the_services_of_the_same_namespace() {
     let site = sharing(site(4, 0), &[("n/a", true, &[1]), ("n/b", true, &[2]), ("m/c", true, &[2])]);
     let (_, reported) = outcome(&site, 4);

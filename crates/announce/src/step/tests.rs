@@ -4,9 +4,9 @@ use std::time::Duration;
 use ironlb_model::{ADDRESS_ASSIGNED, Announcement, Condition, ConditionStatus, IngressAddress, TrafficPolicy};
 
 use super::*;
-use crate::WithholdCause;
 use crate::kube_proxy::KUBE_PROXY_WAIT;
 use crate::site::{edit_node, edit_service, interfaces, node_address, node_name, put_endpoints, site, vip};
+use crate::{ProxyAnswer, WithholdCause};
 
 fn at(millis: u64) -> Timestamp {
     Timestamp::from_millis(millis)
@@ -81,18 +81,18 @@ fn a_vip_of_a_local_service_is_answered_once_kube_proxy_serves_it() {
         assert!(memory.waits_for_kube_proxy(vip(0)));
 
         let later = if is_served { at(100) } else { at(0) + KUBE_PROXY_WAIT };
-        view.proxy_serves = if is_served { [probe].into() } else { BTreeSet::new() };
+        view.proxy_answers = [(probe, if is_served { ProxyAnswer::Serves } else { ProxyAnswer::NotYet })].into();
         assert_eq!(step(&site, &view, &mut memory, later).probes, BTreeSet::new());
         assert!(!memory.waits_for_kube_proxy(vip(0)));
 
         // The answer is forgotten, and the vip stays. The next pod needs a new answer.
-        view.proxy_serves.clear();
+        view.proxy_answers.clear();
         let _ = step(&site, &view, &mut memory, at(5000));
         assert!(!memory.waits_for_kube_proxy(vip(0)));
         put_endpoints(&mut site, "s0", &[]);
         let _ = step(&site, &view, &mut memory, at(6000));
         put_endpoints(&mut site, "s0", &[0]);
-        view.proxy_serves = [probe].into();
+        view.proxy_answers = [(probe, ProxyAnswer::Serves)].into();
         let _ = step(&site, &view, &mut memory, at(7000));
         assert!(memory.waits_for_kube_proxy(vip(0)));
     }

@@ -15,8 +15,11 @@ use crate::LocalFacts;
 
 impl Speaker {
     pub(super) fn view(&self, snapshot: &Snapshot) -> LocalView {
-        let LocalFacts { can_reach, gateways, established, looping, proxy_serves, kube_proxy, .. } = self.facts.clone();
+        let LocalFacts { can_reach, gateways, established, looping, proxy_answers, kube_proxy, .. } =
+            self.facts.clone();
         let wrong_answers = self.lans.values().flat_map(Lan::wrong_answers);
+        let is_answered_by_other = |vip: &IpAddr| self.lans.values().any(|lan| lan.is_answered_by_other(*vip));
+        let candidates = self.candidates(snapshot);
 
         // Other nodes must not remove this one from their rings during an upgrade.
         let last_report = if self.facts.rules_pending { snapshot.speakers.get(&self.config.node) } else { None };
@@ -31,7 +34,8 @@ impl Speaker {
             can_reach,
             gateways,
             default_next_hops: self.facts.default_next_hops.clone(),
-            candidates: self.candidates(snapshot),
+            exited: self.exited.difference(&candidates).cloned().collect(),
+            candidates,
             faults: self.unhealthy_nodes(),
             bad_links: self.bad_links(),
             current_since: self.current_since,
@@ -41,7 +45,8 @@ impl Speaker {
             wrong_answers: wrong_answers.map(|(vip, hosts)| (*vip, hosts.clone())).collect(),
             established,
             looping,
-            proxy_serves,
+            proxy_answers,
+            answered_by_others: self.memory.waiting_for_kube_proxy().filter(is_answered_by_other).collect(),
             kube_proxy,
             exclude_label: self.exclude_label,
             ..LocalView::new(self.config.node.clone())

@@ -19,6 +19,7 @@ use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, SpeakerRep
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;
 pub(crate) use self::frames::{CLUSTER, FRONT, Lan, gateway, lan_of};
+pub(crate) use self::router::RESTART_TIME;
 use self::router::Routes;
 use crate::network::Network;
 use crate::random::Random;
@@ -61,6 +62,8 @@ pub(crate) enum Bug {
     StaysInStandby,
     /// Believes the reports of speakers that have ended.
     TrustsOldReports,
+    /// Does not know that routers keep the routes of a speaker that restarts.
+    IgnoresKeptRoutes,
 }
 
 pub(crate) type Pid = usize;

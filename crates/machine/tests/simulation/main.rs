@@ -18,6 +18,7 @@ mod network;
 mod promise;
 mod random;
 mod random_faults;
+mod shared;
 #[expect(dead_code, reason = "this test uses a part of the module")]
 #[path = "../../../announce/tests/site/mod.rs"]
 mod site;

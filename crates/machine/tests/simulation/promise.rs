@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use ironlb_announce::Snapshot;
-use ironlb_model::{IpFamily, Service, TrafficPolicy};
+use ironlb_model::{IpFamily, Service, ServiceId, TrafficPolicy};
 
 use crate::cluster::{CLUSTER, Cluster, FRONT, Lan, lan_of};
 use crate::network::GATEWAY;
@@ -23,6 +23,9 @@ const UPGRADE: u64 = 30_000;
 const EXPIRED: u64 = 45_000;
 /// 45 s without the API server, or the end of the routes of a speaker after that of its report.
 const CUT_OFF: u64 = 60_000;
+
+/// A link counts as good again.
+const DOUBTFUL: u64 = 150_000;
 
 /// What is wrong now, and for how many milliseconds after the last fault that is allowed.
 pub(crate) type Breach = (String, u64);
@@ -46,6 +49,7 @@ pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
         let mut found = Vec::new();
         for eip in cluster.site.eips.values().filter(|eip| eip.spans(*vip)) {
             found.extend(eip.in_bgp().then(|| routed(cluster, *vip)));
+            found.push(shared(cluster, *vip, past));
             if eip.in_layer2() {
                 found.extend([answered(cluster, *vip, past), single(cluster, *vip), on_good_link(cluster, *vip, past)]);
             }
@@ -57,8 +61,13 @@ pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
     cluster.vips.iter().flat_map(of_vip).chain(of_nodes).collect()
 }
 
+/// The oldest Service of the vip.
 fn service(objects: &Snapshot, vip: IpAddr) -> Option<&Service> {
     objects.services.values().find(|service| service.addresses().any(|own| own == vip)).map(|service| &**service)
+}
+
+pub(crate) fn later_service(cluster: &Cluster, vip: IpAddr) -> Option<&Service> {
+    cluster.site.services.get(&ServiceId::new("default", &format!("{vip}-later"))).map(|service| &**service)
 }
 
 fn is_local(cluster: &Cluster, vip: IpAddr) -> bool {
@@ -209,6 +218,29 @@ fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     failing.find_map(|node| {
         Some((format!("the route to n{node} does not serve"), limit(node).filter(|_| is_failing(node))?))
     })
+}
+
+/// While all nodes are healthy and one of them can serve both Services of a vip, no node without the pod of the later
+/// one announces the vip.
+fn shared(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
+    let endpoints = cluster.site.endpoints.get(&later_service(cluster, vip)?.id)?;
+    let has_pod = |node: u32| endpoints.usable_on(&site::node_name(node), IpFamily::V4);
+    let is_whole = |node: u32| {
+        let lans = [CLUSTER, cluster.lan_of_session(node)];
+        lans.into_iter().all(|lan| is_healthy(cluster, node, lan) && !cluster.lan(lan).has_cut(node))
+    };
+    let is_common = |node: u32| {
+        let is_drained = cluster.site.nodes[&site::node_name(node)].drain.is_some();
+        has_pod(node) && serves(cluster, node, vip) && !is_drained && cluster.connects(lan_of(vip), node, GATEWAY)
+    };
+    if !cluster.has_api_server || !cluster.has_router || !cluster.all().all(is_whole) || !cluster.all().any(is_common) {
+        return None;
+    }
+
+    let advertising = cluster.all().filter(|node| cluster.node(*node).routes.paths.contains_key(&vip));
+    let node = cluster.answering(lan_of(vip), vip).chain(advertising).find(|node| !has_pod(*node))?;
+    let limit = if past.bad_links > 0 { DOUBTFUL } else { EXPIRED };
+    Some((format!("n{node} announces without the pod of the later Service"), limit))
 }
 
 /// While the API server runs, no report that counts names a node that does not announce the vip.

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use ironlb_announce::Snapshot;
 use ironlb_model::{
-    Announcement, Asn, BgpConf, BgpPeer, Eip, IpFamily, LocalBgpConfig, Neighbor, Peering, SplitMix64, TrafficPolicy,
+    Announcement, Asn, BgpConf, BgpPeer, Eip, GracefulRestart, IpFamily, LocalBgpConfig, Neighbor, Peering, SplitMix64,
+    TrafficPolicy,
 };
 use proptest::prelude::*;
 
-use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault};
-use crate::promise::{Past, breaches};
+use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME};
+use crate::promise::{Past, breaches, later_service};
 use crate::random::Random;
 use crate::{Verdict, config, site};
 
@@ -27,7 +28,8 @@ const QUIET: u64 = 180_000;
 const STEP: u64 = 250;
 
 /// Two to ten nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
-/// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too.
+/// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too. In half of the Eips, a later
+/// Service shares a vip.
 fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut random = Random(SplitMix64::new(seed));
     let mut site = site::site(random.one_of(&[2, 2, 3, 3, 3, 4, 7, 10]), 0);
@@ -56,6 +58,10 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
             cluster.vips.push(vip);
             cluster.fault(Fault::Allocate(vip, policy, pods));
         }
+        if random.one_in(2) {
+            let pod = any_node(&mut cluster);
+            cluster.fault(Fault::Share(random.one_of(&[range.first(), range.last()]), vec![pod]));
+        }
     }
     cluster
 }
@@ -63,7 +69,10 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
 /// Adds the BgpConf, and the BgpPeer of the router.
 pub(crate) fn add_router(site: &mut Snapshot) {
     let families = [IpFamily::V4].into();
-    let local_config = Some(LocalBgpConfig { asn: Asn::new(64_512), families, ..LocalBgpConfig::default() });
+    let graceful_restart =
+        Some(GracefulRestart { restart_time: RESTART_TIME, helper_only: false, notification: false });
+    let local_config =
+        Some(LocalBgpConfig { asn: Asn::new(64_512), families, graceful_restart, ..LocalBgpConfig::default() });
     let peering = Some(Peering::new(Neighbor::Address(site::ip("192.168.0.254")), Asn::new(65_000).unwrap()));
     site.bgp_confs
         .insert("default".into(), Arc::new(BgpConf { name: "default".into(), local_config, ..BgpConf::default() }));
@@ -120,6 +129,9 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
         13 | 14 if has_kubelet => Some((Fault::Terminate(node), Some(Fault::Start(node)))),
         15 if has_api_server => pair(&|is_drained| Fault::Drain(node, is_drained), true),
         16 | 17 if has_api_server => pair(&|is_cordoned| Fault::Cordon(node, is_cordoned), true),
+        18 if has_api_server && later_service(cluster, vip).is_some() && cluster.random.one_in(2) => {
+            Some((Fault::Share(vip, pods(cluster)), None))
+        }
         18 if has_api_server => Some((Fault::MovePods(vip, pods(cluster)), None)),
         19 if has_api_server => Some((Fault::Allocate(vip, policy, pods(cluster)), None)),
         20 => pair(&|is_starved| Fault::Starve(node, is_starved), true),
@@ -184,7 +196,7 @@ impl Run {
 
     fn inject(&mut self, fault: Fault) {
         // Speakers learn of a change at different times.
-        let is_change = matches!(fault, Fault::Allocate(..) | Fault::MovePods(..));
+        let is_change = matches!(fault, Fault::Allocate(..) | Fault::MovePods(..) | Fault::Share(..));
         // The wait after a withdrawal counts only the time in which a speaker runs.
         let resumes_wait = matches!(fault, Fault::Starve(_, false)) && self.old_objects_at.is_some();
         if is_change || resumes_wait {

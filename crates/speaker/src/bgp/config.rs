@@ -121,7 +121,8 @@ pub(super) fn established(status: &SessionStatus) -> Option<Established> {
     let negotiated = status.negotiated.as_ref()?;
     let router = RouterIdentity { asn: negotiated.peer_as, id: negotiated.peer_id.get().into() };
     let families = negotiated.families.keys().copied().collect();
-    Some(Established { local_address: status.local?.ip().to_canonical(), families, router })
+    let keeps_routes = negotiated.graceful_restart.is_some_and(|restart| restart.is_mutual);
+    Some(Established { local_address: status.local?.ip().to_canonical(), families, router, keeps_routes })
 }
 
 /// The next hop for the family that the connection does not have. The driver finds the next hop for the other family

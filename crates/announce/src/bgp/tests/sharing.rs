@@ -21,3 +21,28 @@ fn only_nodes_that_serve_all_services_advertise_while_one_has_a_session() {
     establish(&mut site, 2, &[]);
     assert_eq!((advertisers(&site, 4), unserved(&site)), ([0, 1, 2].into(), vec!["n/c".to_owned()]));
 }
+
+#[test]
+fn the_oldest_service_leaves_a_drained_common_node() {
+    let mut site = sharing(bgp_site(3, 0), &[("n/a", true, &[0, 1]), ("n/b", true, &[0])]);
+    edit_node(&mut site, 0, |node| node.cordoned = true);
+    assert_eq!(advertisers(&site, 3), [0].into());
+    edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Annotation));
+    assert_eq!(advertisers(&site, 3), [1].into());
+}
+
+#[test]
+fn a_node_waits_for_kube_proxy_for_each_service_unless_it_advertises_already() {
+    for (pods_before, seconds) in [(&[1][..], 60), (&[], 0)] {
+        let site = |pods: &'static [u32]| {
+            let mut site = sharing(bgp_site(2, 0), &[("n/a", true, &[0, 1]), ("n/b", true, pods)]);
+            for (service, port) in site.services.values_mut().zip(30_000..) {
+                Arc::make_mut(service).health_check_node_port = Some(port);
+            }
+            site
+        };
+        let mut memory = Memory { follows_another: true, ..Memory::default() };
+        decide_for(&site(pods_before), &view(0, 2), &mut memory, at(0));
+        assert_eq!(end_of_wait(&site(&[0, 1]), view(0, 2), &mut memory, Some(ProxyAnswer::NotYet)), seconds);
+    }
+}

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use ironlb_machine::Input;
-use ironlb_model::{DrainCause, HelloKey, ServiceId, TrafficPolicy, WallTime};
+use ironlb_model::{DrainCause, HelloKey, OptIn, Port, Service, ServiceId, TrafficPolicy, Transport, WallTime};
 
 use super::{Bug, Cluster, Event, Lan, Message, Node, Pid};
 use crate::site;
@@ -53,6 +53,8 @@ pub(crate) enum Fault {
     Allocate(IpAddr, TrafficPolicy, Vec<u32>),
     /// The pods of the Service with this vip move to these nodes.
     MovePods(IpAddr, Vec<u32>),
+    /// A later `Local` Service shares the vip, and has its pods on these nodes.
+    Share(IpAddr, Vec<u32>),
     /// The Secret has these keys. Without a key, it is deleted. Each speaker reads it within 15 s.
     Secret(Vec<HelloKey>),
     /// A node has the API server, or not.
@@ -204,11 +206,24 @@ impl Cluster {
                 let (name, created) = (vip.to_string(), WallTime(self.millis().cast_signed()));
                 self.edit(300, |site| {
                     let service = site::service(&name, &[vip]);
-                    site::put_service(site, ironlb_model::Service { traffic_policy, created, ..service });
+                    site::put_service(site, Service { traffic_policy, created, opt_in: OptIn::OpenElb, ..service });
                     site::put_endpoints(site, &name, &pods);
                 });
             }
             Fault::MovePods(vip, pods) => self.edit(300, |site| site::put_endpoints(site, &vip.to_string(), &pods)),
+            Fault::Share(vip, pods) => self.edit(300, |site| {
+                let name = format!("{vip}-later");
+                let service = Service {
+                    traffic_policy: TrafficPolicy::Local,
+                    created: WallTime(i64::MAX),
+                    // With OpenELB's annotations, both Services consent to share their nodes.
+                    opt_in: OptIn::OpenElb,
+                    ports: [Port { transport: Transport::Udp, number: 53 }].into(),
+                    ..site::service(&name, &[vip])
+                };
+                site::put_service(site, service);
+                site::put_endpoints(site, &name, &pods);
+            }),
             Fault::Secret(keys) => {
                 for pid in 0..self.processes.len() {
                     let late = self.random.between(1, 15_000);

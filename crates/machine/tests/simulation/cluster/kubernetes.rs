@@ -71,11 +71,12 @@ impl Cluster {
     pub(super) fn as_seen(&self, node: u32, mut snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
         match self.bug {
             Bug::ForgetsEarlierKeys => Arc::make_mut(&mut snapshot).speakers.clear(),
-            Bug::IgnoresOtherLans | Bug::TrustsOldReports => {
+            Bug::IgnoresOtherLans | Bug::TrustsOldReports | Bug::IgnoresKeptRoutes => {
                 for report in Arc::make_mut(&mut snapshot).speakers.values_mut().map(Arc::make_mut) {
                     let is_hidden = self.bug == Bug::IgnoresOtherLans && report.node != site::node_name(node);
                     report.interfaces.retain(|interface| !is_hidden || interface.name.as_str() != "eth1");
                     report.ready |= self.bug == Bug::TrustsOldReports;
+                    report.bgp.kept.retain(|_, _| self.bug != Bug::IgnoresKeptRoutes);
                 }
             }
             _ => {}

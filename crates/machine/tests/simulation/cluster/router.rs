@@ -14,7 +14,7 @@ use crate::network::GATEWAY;
 use crate::site;
 
 const HOLD_TIME: Duration = Duration::from_secs(9);
-const RESTART_TIME: Duration = Duration::from_secs(30);
+pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
 
 /// The name of the BgpPeer.
 const PEER: &str = "router";
@@ -52,6 +52,7 @@ impl Cluster {
                 local_address: address(node, lan),
                 families: [IpFamily::V4].into(),
                 router: site::router(0),
+                keeps_routes: true,
             };
             if self.processes[pid].facts.established.insert(PEER.to_owned(), up).is_none() {
                 self.tell(pid, 0, Message::Facts);

@@ -1,0 +1,88 @@
+//! Two Services share a vip in BGP, and only node 0 has pods of both.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ironlb_model::{Announcement, Eip, TrafficPolicy};
+
+use crate::cluster::{Bug, Cluster, Fault};
+use crate::random_faults::add_router;
+use crate::site;
+
+fn vip() -> IpAddr {
+    site::ip("172.16.0.0")
+}
+
+fn started(has_hellos: bool, seed: u64, bug: Bug) -> Cluster {
+    let mut site = site::site(3, 0);
+    site.eips.retain(|_, _| has_hellos);
+    let routed = Eip { announcement: Announcement::Bgp, ..site::eip("routed", "172.16.0.0/30") };
+    site.eips.insert(routed.name.clone(), Arc::new(routed));
+    site.speakers.clear();
+    add_router(&mut site);
+
+    let mut cluster = Cluster::of(site, seed, bug);
+    cluster.fault(Fault::Allocate(vip(), TrafficPolicy::Local, vec![0, 1, 2]));
+    cluster.fault(Fault::Share(vip(), vec![0]));
+    cluster.run(20_000);
+    cluster
+}
+
+/// All nodes of which the router has a route at some moment of this time.
+fn next_hops(cluster: &mut Cluster, millis: u64) -> BTreeSet<u32> {
+    let mut nodes = BTreeSet::new();
+    for _ in 0..millis / 50 {
+        cluster.run(50);
+        nodes.extend(cluster.all().filter(|node| cluster.node(*node).routes.paths.contains_key(&vip())));
+    }
+    nodes
+}
+
+/// The next hops while each speaker is replaced in turn. With `is_deleted`, it exits before its successor starts.
+fn next_hops_in_upgrade(mut cluster: Cluster, is_deleted: bool) -> BTreeSet<u32> {
+    let mut nodes = BTreeSet::new();
+    for node in [1, 0, 2] {
+        if is_deleted {
+            cluster.fault(Fault::Terminate(node));
+            nodes.extend(next_hops(&mut cluster, 8000));
+        }
+        cluster.fault(Fault::Start(node));
+        nodes.extend(next_hops(&mut cluster, 4000));
+    }
+    nodes
+}
+
+#[test]
+fn a_restart_of_the_speakers_makes_no_other_node_advertise() {
+    for (has_hellos, is_deleted) in [(false, false), (false, true), (true, false), (true, true)] {
+        let upgrade = |seed, bug| next_hops_in_upgrade(started(has_hellos, seed, bug), is_deleted);
+        for seed in 0..8 {
+            assert_eq!(upgrade(seed, Bug::None), [0].into(), "hellos {has_hellos}, deleted {is_deleted}, seed {seed}");
+        }
+        assert!((0..8).any(|seed| upgrade(seed, Bug::IgnoresKeptRoutes).len() > 1), "{has_hellos} {is_deleted}");
+    }
+}
+
+#[test]
+fn a_restarting_speaker_counts_for_at_most_the_restart_time() {
+    let mut cluster = started(true, 1, Bug::None);
+    // The next speaker runs and keeps its report valid, but gets no session.
+    cluster.node_mut(0).has_front = true;
+    cluster.fault(Fault::Terminate(0));
+    cluster.run(3000);
+    cluster.fault(Fault::Cable(0, crate::cluster::FRONT, false));
+    cluster.fault(Fault::Start(0));
+    assert_eq!(next_hops(&mut cluster, 26_000), [0].into());
+    cluster.run(2000);
+    assert_eq!(next_hops(&mut cluster, 1000), [1, 2].into());
+}
+
+#[test]
+fn a_lost_session_is_no_restart() {
+    let mut cluster = started(false, 1, Bug::None);
+    cluster.node_mut(0).has_front = true;
+    cluster.fault(Fault::Cable(0, crate::cluster::FRONT, false));
+    cluster.run(12_000);
+    assert_eq!(next_hops(&mut cluster, 1000), [1, 2].into());
+}
