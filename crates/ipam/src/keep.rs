@@ -437,12 +437,13 @@ fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -
 }
 
 /// True if another host uses an address of this Service, no node has announced the address yet, and the Service can get
-/// another one.
+/// another one. A Service that requested the address, also through `spec.externalIPs`, keeps it.
 fn is_used_by_other_host(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     let is_earlier = |other: &&IpAddr| **other != address && IpFamily::of(**other) == IpFamily::of(address);
     view.taken.is_in_conflict(address)
         && service.record.unannounced.contains(&address)
         && !service.requested.contains(&address)
+        && !service.external_ips.contains(&address)
         && service.record.unannounced.iter().filter(is_earlier).count() < REPLACEMENTS
         && !view.snapshot.speakers.values().any(|report| report.owned.contains_key(&address))
 }

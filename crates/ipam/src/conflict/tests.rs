@@ -114,17 +114,26 @@ fn only_an_address_that_was_never_announced_is_replaced() {
     let new = |earlier: &[&str]| {
         service("n/b").holds(&["10.0.0.1"]).with(|s| s.record.unannounced = ips(&[earlier, &["10.0.0.1"]].concat()))
     };
+    let listed = || new(&[]).with(|s| s.external_ips = ips(&["10.0.0.1"]));
     for (what, detection, service, held) in [
         ("new", Enforce, new(&[]), "10.0.0.2"),
         ("new, warned", Warn, new(&[]), "10.0.0.1"),
         ("announced", Enforce, service("n/b").holds(&["10.0.0.1"]), "10.0.0.1"),
         ("requested", Enforce, new(&[]).requested(&["10.0.0.1"]), "10.0.0.1"),
+        ("in externalIPs", Enforce, listed(), "10.0.0.1"),
         ("after two others", Enforce, new(&["10.0.0.8", "10.0.0.9"]), "10.0.0.2"),
         ("after three others", Enforce, new(&["10.0.0.7", "10.0.0.8", "10.0.0.9"]), "10.0.0.1"),
     ] {
         let plan = plan(&snapshot(&[two(detection)], std::slice::from_ref(&service)), &claimed(&["10.0.0.1"]));
         assert_eq!(vips(&plan, "n/b"), ips(&[held]), "{what}");
     }
+    // The user reads the same about both kinds of request.
+    let [by_entry, by_annotation] = [listed(), new(&[]).requested(&["10.0.0.1"])].map(|service| {
+        let plan = plan(&snapshot(&[two(Enforce)], &[service]), &claimed(&["10.0.0.1"]));
+        let verdict = plan.verdict(&ServiceId::new("n", "b")).unwrap();
+        (verdict.unmet.clone(), verdict.notes.clone(), verdict.advice.clone())
+    });
+    assert_eq!(by_entry, by_annotation);
     // The report of the node is newer than the Service.
     let mut snapshot = snapshot(&[two(Enforce)], &[new(&[])]);
     add_speaker(&mut snapshot, "n1", &[("10.0.0.1", "eth0")], &[]);
