@@ -71,7 +71,7 @@ fn step(driver: &mut Driver, step: u8, value: u8, rest: &mut &[u8]) -> Result<()
         11 => return driver.fetch(),
         12 => Input::Desired(routes(value)),
         13 => match value % 4 {
-            0 => Input::Reset("x".into()),
+            0 => Input::Reconnect,
             1 => Input::Stop(if value & 16 == 0 { Stop::Quiet } else { Stop::Shutdown("x".into()) }),
             2 => Input::Stop(Stop::Deconfigured),
             _ => Input::LinkDown(connection),

@@ -1,6 +1,6 @@
 //! The configuration of one peer. The types do not allow invalid values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::num::{NonZeroU8, NonZeroU32};
@@ -218,6 +218,22 @@ impl Config {
     /// True if a change to `new` ends the session. Only changes that need a new negotiation do.
     pub(crate) fn needs_reset(&self, new: &Self) -> bool {
         self.peer_as != new.peer_as || self.open(false) != new.open(false) || self.path_limits() != new.path_limits()
+    }
+
+    /// True if a peer with graceful restart may keep our routes during a change to `new`, because the next session
+    /// replaces all of them (RFC 4724 §4.2).
+    #[must_use]
+    pub fn keeps_routes(&self, new: &Self) -> bool {
+        let (before, after) = (self.restart_families(), new.restart_families());
+        self.local_as == new.local_as && self.peer_as == new.peer_as && !before.is_empty() && before.is_subset(&after)
+    }
+
+    /// The families whose routes the peer keeps during a restart.
+    fn restart_families(&self) -> BTreeSet<IpFamily> {
+        if self.graceful_restart.is_none() {
+            return BTreeSet::new();
+        }
+        self.families.iter().filter(|(_, settings)| !settings.without_restart).map(|(family, _)| *family).collect()
     }
 
     /// The negotiation uses these limits, but the OPEN does not show them.

@@ -71,6 +71,8 @@ pub(crate) struct Context<'a> {
     pub(crate) may_open: bool,
     /// The time in Idle after a failure.
     pub(crate) idle_hold: Duration,
+    /// The time in Active after a failed connection.
+    pub(crate) retry_after_failure: Duration,
     /// The last number that a connection got.
     pub(crate) last_connection: &'a mut u64,
     pub(crate) outputs: &'a mut VecDeque<Output>,
@@ -261,8 +263,11 @@ impl Fsm {
     fn in_any_open(&mut self, context: &mut Context<'_>, event: Event) {
         match event {
             Event::Stop(stop) => {
-                let notification = self.stop_notification(&stop);
+                let notification = stop_notification(&stop).map(|cease| self.ending_routes(cease));
                 self.enter_idle(context, DownReason::Stopped(stop), notification);
+            }
+            Event::End(DownReason::Reconfigured, Some(cease)) => {
+                self.enter_idle(context, DownReason::Reconfigured, Some(self.ending_routes(cease)));
             }
             Event::End(reason, notification) => self.enter_idle(context, reason, notification),
             Event::Fault(reason, notification) => self.enter_idle(context, reason, Some(notification)),
@@ -300,16 +305,11 @@ impl Fsm {
         }
     }
 
-    /// The NOTIFICATION for a stop. `None` if the connection closes without one.
-    fn stop_notification(&self, stop: &Stop) -> Option<Notification> {
-        let plain = match stop {
-            Stop::Shutdown(text) => Notification::shutdown(cease::ADMINISTRATIVE_SHUTDOWN, text),
-            Stop::Deconfigured => Notification::cease(cease::PEER_DECONFIGURED),
-            Stop::Quiet => return None,
-        };
+    /// The form of a Cease after which the peer removes our routes.
+    fn ending_routes(&self, cease: Notification) -> Notification {
         let restart = self.negotiated.as_ref().and_then(|negotiated| negotiated.graceful_restart);
         // RFC 8538 §3: if both sides sent the N bit, the peer removes the routes only after a hard reset.
-        Some(if restart.is_some_and(|restart| restart.notification) { plain.hard_reset() } else { plain })
+        if restart.is_some_and(|restart| restart.notification) { cease.hard_reset() } else { cease }
     }
 
     fn connect(&mut self, context: &mut Context<'_>) {
@@ -416,7 +416,7 @@ impl Fsm {
         self.negotiated = None;
         self.state = State::Active;
         if !context.config.passive {
-            self.arm_jittered(context, Timer::ConnectRetry, context.config.timing.connect_retry);
+            self.arm_jittered(context, Timer::ConnectRetry, context.retry_after_failure);
         }
     }
 
@@ -450,6 +450,15 @@ impl Fsm {
         self.ended = Some(Ended { reason, sent: notification, from: self.state });
         self.state = State::Idle;
         self.negotiated = None;
+    }
+}
+
+/// `None` if the connection closes without a NOTIFICATION.
+fn stop_notification(stop: &Stop) -> Option<Notification> {
+    match stop {
+        Stop::Shutdown(text) => Some(Notification::shutdown(cease::ADMINISTRATIVE_SHUTDOWN, text)),
+        Stop::Deconfigured => Some(Notification::cease(cease::PEER_DECONFIGURED)),
+        Stop::Quiet => None,
     }
 }
 

@@ -31,11 +31,13 @@ pub enum Input {
     Start,
     /// End the session. Do not open it again before the next [`Input::Start`].
     Stop(Stop),
-    /// End the session with Cease/Administrative Reset and this text. Connect again at once.
-    Reset(String),
+    /// The options of the TCP connection changed, and the addresses did not. End the session as [`Input::Configure`]
+    /// does, and connect again at once.
+    Reconnect,
     /// All routes that the peer should have from now on. The session stays up.
     Desired(Arc<Routes>),
-    /// The new configuration. The session ends only if a new negotiation could have another result.
+    /// The new configuration. The session ends only if a new negotiation could have another result. A peer with
+    /// graceful restart then keeps the routes, if [`Config::keeps_routes`] allows it.
     Configure(Box<Config>),
     /// The connection that [`Output::Connect`] requested is up.
     Connected(ConnectionId),

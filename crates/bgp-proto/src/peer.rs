@@ -33,7 +33,8 @@ pub struct Peer {
     is_started: bool,
     /// True after the first [`Input::Desired`].
     has_desired: bool,
-    /// True until the first session after a restart of this process is up. Our OPEN then has the R bit.
+    /// True after a restart of this process, or an edit that ended the session like one, until the next session is up.
+    /// Our OPEN then has the R bit.
     restarted: bool,
     bfd: BfdState,
     /// `first` always exists. `second` exists only while there are two connections.
@@ -106,11 +107,7 @@ impl Peer {
                 self.is_started = false;
                 self.end_all(&Event::Stop(stop));
             }
-            Input::Reset(text) => {
-                let notification = Notification::shutdown(cease::ADMINISTRATIVE_RESET, &text);
-                self.end_all(&Event::End(DownReason::Reset(text), Some(notification)));
-                self.start_if_ready();
-            }
+            Input::Reconnect => self.reconnect(self.config.clone()),
             Input::Desired(routes) => {
                 self.rib_out.set_desired(routes);
                 if !self.has_desired {
@@ -206,11 +203,7 @@ impl Peer {
 
     fn configure(&mut self, config: Config) {
         if self.config.needs_reset(&config) {
-            let notification = Notification::cease(cease::OTHER_CONFIGURATION_CHANGE);
-            self.end_all(&Event::End(DownReason::Reconfigured, Some(notification)));
-            self.config = config;
-            self.failures = 0;
-            self.start_if_ready();
+            self.reconnect(config);
             return;
         }
 
@@ -222,6 +215,21 @@ impl Peer {
             self.step(Slot::First, Event::Timer(Timer::ConnectRetry));
         }
         self.send_pending_opens();
+    }
+
+    /// Ends all connections, and connects again with `config`.
+    fn reconnect(&mut self, config: Config) {
+        // Without a session, the peer may still keep the routes of the last one.
+        let peer_can_keep = self.negotiated().is_none_or(|session| session.graceful_restart.is_some());
+        let keeps_routes = peer_can_keep && self.config.keeps_routes(&config);
+        self.restarted |= keeps_routes && self.negotiated().is_some();
+
+        // RFC 4724 §4: a NOTIFICATION ends the routes, and a connection that only closes starts a graceful restart.
+        let notification = (!keeps_routes).then(|| Notification::cease(cease::OTHER_CONFIGURATION_CHANGE));
+        self.end_all(&Event::End(DownReason::Reconfigured, notification));
+        self.config = config;
+        self.failures = 0;
+        self.start_if_ready();
     }
 
     fn on_bfd_state(&mut self, state: BfdState) {
@@ -436,12 +444,21 @@ impl Peer {
         doubled.min(longest)
     }
 
+    /// A router may refuse the first connection after an edit, because it is still closing the old session. The next
+    /// attempt must come within the restart time, and `connect_retry` may be longer than that.
+    fn retry_after_failure(&self) -> Duration {
+        let timing = &self.config.timing;
+        let is_after_edit = self.last_down.as_ref().is_some_and(|down| down.reason == DownReason::Reconfigured);
+        if is_after_edit { timing.idle_hold.min(timing.connect_retry) } else { timing.connect_retry }
+    }
+
     fn may_open(&self) -> bool {
         self.config.bfd != BfdUse::Strict || self.bfd == BfdState::Up
     }
 
     fn with_fsm(&mut self, slot: Slot, act: impl FnOnce(&mut Fsm, &mut Context<'_>)) {
         let idle_hold = self.idle_hold();
+        let retry_after_failure = self.retry_after_failure();
         let may_open = self.may_open();
 
         // `fsm_mut` would borrow the fields of the context too.
@@ -457,6 +474,7 @@ impl Peer {
             restarted: self.restarted,
             may_open,
             idle_hold,
+            retry_after_failure,
             last_connection: &mut self.last_connection,
             outputs: &mut self.outputs,
         };
@@ -516,7 +534,6 @@ fn counts_as_failure(reason: &DownReason) -> bool {
     !matches!(
         reason,
         DownReason::Stopped(Stop::Shutdown(_) | Stop::Deconfigured | Stop::Quiet)
-            | DownReason::Reset(_)
             | DownReason::Reconfigured
             | DownReason::Collision
             | DownReason::BfdDown

@@ -22,10 +22,7 @@ pub enum DownReason {
     /// [`crate::Input::Stop`] ended the session.
     #[error("stopped")]
     Stopped(Stop),
-    /// [`crate::Input::Reset`] ended the session.
-    #[error("reset")]
-    Reset(String),
-    /// The configuration changed and needs a new negotiation.
+    /// The configuration changed and needs a new session.
     #[error("configuration changed")]
     Reconfigured,
     /// The peer ended the session with a NOTIFICATION.
@@ -93,7 +90,6 @@ impl DownReason {
     pub const fn category(&self) -> &'static str {
         match self {
             Self::Stopped(_) => "stopped",
-            Self::Reset(_) => "reset",
             Self::Reconfigured => "reconfigured",
             Self::NotificationReceived(_) => "notification_received",
             Self::ConnectionClosed => "connection_closed",

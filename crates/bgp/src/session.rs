@@ -173,6 +173,15 @@ impl Task {
         }
         self.report.set_bfd_status(wanted.bfd.map(|(_, status)| status));
 
+        // A stop comes before an edit, because an edit may close the connection without the Cease of the stop.
+        if let Some(stop) = wanted.stop {
+            if wanted.is_removed {
+                self.report.stop_reporting();
+            }
+            self.input(Input::Stop(stop));
+            return false;
+        }
+
         self.configure(wanted.setup);
 
         if let Some(routes) = wanted.routes
@@ -180,14 +189,6 @@ impl Task {
         {
             self.input(Input::Desired(Arc::clone(&routes)));
             self.routes = Some(routes);
-        }
-
-        if let Some(stop) = wanted.stop {
-            if wanted.is_removed {
-                self.report.stop_reporting();
-            }
-            self.input(Input::Stop(stop));
-            return false;
         }
         true
     }
@@ -199,6 +200,11 @@ impl Task {
         let before = std::mem::replace(&mut self.setup, setup);
         self.transport = Transport::of(&self.setup);
 
+        // As in `apply`, the stop comes first.
+        if let (None, Some(text)) = (&before.admin_down, &self.setup.admin_down) {
+            self.input(Input::Stop(Stop::Shutdown(text.clone())));
+        }
+
         let machine = self.machine_config();
         if machine != *self.peer.config() {
             self.input(Input::Configure(Box::new(machine)));
@@ -208,14 +214,8 @@ impl Task {
         self.report.set_own_addresses(self.own_addresses());
 
         match (&before.admin_down, &self.setup.admin_down) {
-            (None, Some(text)) => {
-                let stop = Stop::Shutdown(text.clone());
-                self.input(Input::Stop(stop));
-            }
             (Some(_), None) => self.input(Input::Start),
-            (None, None) if needs_new_connection(&before, &self.setup) => {
-                self.input(Input::Reset("the transport configuration changed".to_owned()));
-            }
+            (None, None) if needs_new_connection(&before, &self.setup) => self.input(Input::Reconnect),
             _ => {}
         }
     }
@@ -562,11 +562,9 @@ async fn ready(connections: &BTreeMap<ConnectionId, Connection>, with_routes: Op
     .await;
 }
 
+/// True if the socket options changed. For another neighbor, port or local address, the supervisor starts a new task.
 fn needs_new_connection(before: &Session, after: &Session) -> bool {
     Transport::of(before) != Transport::of(after)
-        || before.neighbor != after.neighbor
-        || before.port != after.port
-        || before.source != after.source
 }
 
 pub(crate) fn seed_of(name: &str, seed: u64) -> u64 {

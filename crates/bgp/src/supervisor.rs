@@ -3,7 +3,7 @@
 mod bfd_sessions;
 mod listeners;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,10 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Delay before a session restarts after a panic of its task. Chosen: a repeated panic then does not flood the log.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
+
+/// Delay of the next session after an edit that ends BFD. The old connection has one second to close. The router then
+/// gets one second to react to the end of BFD, as during a restart.
+const BFD_END_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) enum SupervisorCommand {
@@ -129,16 +133,33 @@ async fn run(
 }
 
 /// `None` if the task of the session can apply the change. Otherwise it ends, and `after` gets a new task.
-fn reason_to_end(before: &Session, after: Option<&Session>) -> Option<Stop> {
-    // A new neighbor needs a new session, even with the same name.
-    let Some(after) = after.filter(|after| after.neighbor == before.neighbor) else {
+fn reason_to_end(before: &Session, after: Option<&Session>, status: Option<&SessionStatus>) -> Option<Stop> {
+    let Some(after) = after.filter(|after| has_same_ends(before, after, status)) else {
         return Some(Stop::Deconfigured);
     };
     // A shutdown also ends BFD, which must wait for the Cease. The end of the task shows that the Cease was sent.
-    if before.bfd.is_some() && before.admin_down.is_none() {
-        return after.admin_down.clone().map(Stop::Shutdown);
+    if let (Some(_), None, Some(text)) = (&before.bfd, &before.admin_down, &after.admin_down) {
+        return Some(Stop::Shutdown(text.clone()));
     }
-    None
+
+    // Routers take the end of BFD for a failure, unless a graceful restart has begun: see `Leave::ForRestart`.
+    let status = status?;
+    let can_restart = status.negotiated.as_ref()?.graceful_restart.is_some();
+    let ends_bfd = status.bfd.as_ref()?.state == ironlb_bfd_proto::State::Up && !has_same_bfd_session(before, after);
+    (ends_bfd && can_restart && before.config.keeps_routes(&after.config)).then_some(Stop::Quiet)
+}
+
+/// True if the same router sees the same neighbor. Otherwise the next session does not replace the routes of this one.
+fn has_same_ends(before: &Session, after: &Session, status: Option<&SessionStatus>) -> bool {
+    let local = status.and_then(|status| status.local).map(|local| local.ip().to_canonical());
+    let has_same_source = after.source == before.source || after.source.is_some_and(|source| Some(source) == local);
+    after.neighbor == before.neighbor && after.port == before.port && has_same_source
+}
+
+/// True if the BFD session with one neighbor survives the change. New intervals need no new session.
+fn has_same_bfd_session(before: &Session, after: &Session) -> bool {
+    let port = |session: &Session| session.bfd.as_ref().map(|bfd| bfd.config.hops.port());
+    port(before) == port(after) && before.source == after.source
 }
 
 impl Supervisor {
@@ -173,8 +194,13 @@ impl Supervisor {
         }
 
         let before = std::mem::replace(&mut self.current, setup);
+        let status = self.shared.read();
+        let mut restarting = BTreeSet::new();
         for (name, session) in &before.sessions {
-            if let Some(stop) = reason_to_end(session, self.current.sessions.get(name)) {
+            if let Some(stop) = reason_to_end(session, self.current.sessions.get(name), status.sessions.get(name)) {
+                if stop == Stop::Quiet {
+                    restarting.insert(name);
+                }
                 self.end_session(name, stop);
             }
         }
@@ -183,6 +209,7 @@ impl Supervisor {
             let setup = Arc::new(session);
             match self.running.get(&name) {
                 Some(running) => running.configure(setup),
+                None if restarting.contains(&name) => self.start_session(&name, setup, BFD_END_DELAY, true),
                 None => self.start_session(&name, setup, Duration::ZERO, self.restarted),
             }
         }
@@ -223,7 +250,7 @@ impl Supervisor {
                 wanted.is_removed = true;
             });
             self.closing.insert(running.task, name.to_owned());
-            info!(peer = name, "session was removed or shut down in the configuration; closing it");
+            info!(peer = name, "session was removed, replaced or shut down in the configuration; closing it");
         }
         self.shared.update(|status| status.sessions.remove(name).is_some());
     }
@@ -399,11 +426,49 @@ impl Supervisor {
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
+    use std::num::NonZeroU8;
 
-    use ironlb_bgp_proto::{Config, RouterId};
+    use ironlb_bgp_proto::{Config, RestartConfig, RouterId, negotiate};
     use ironlb_model::{Asn, Neighbor};
 
     use super::*;
+
+    #[test]
+    fn edit_ends_the_task_if_an_address_or_the_bfd_session_changes() {
+        const LOCAL: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 10);
+        let asn = |number| Asn::new(number).unwrap();
+        let mut config = Config::new(asn(65001), asn(65002), RouterId::new(LOCAL).unwrap());
+        config.graceful_restart = RestartConfig::new(30, false);
+        let theirs = Config { local_as: asn(65002), ..config.clone() }.open(false);
+        let status = SessionStatus {
+            negotiated: Some(Arc::new(negotiate(&config, &theirs).unwrap())),
+            local: Some((LOCAL, 40_000).into()),
+            bfd: Some(bfd::Status { state: ironlb_bfd_proto::State::Up, ..bfd::Status::default() }),
+            ..SessionStatus::new(now())
+        };
+        let interval = ironlb_bfd_proto::Interval::from_millis(300).unwrap();
+        let bfd = Some(bfd::Setup { config: ironlb_bfd_proto::Config::single_hop(interval, NonZeroU8::MIN) });
+        let before = Session { bfd, ..Session::new(config, Neighbor::Address([192, 0, 2, 1].into())) };
+
+        type Edit = fn(&mut Session);
+        let rows: [(&str, Edit, Option<Stop>); 6] = [
+            ("password", |after| after.password = Some("new".into()), None),
+            ("port", |after| after.port += 1, Some(Stop::Deconfigured)),
+            ("another source", |after| after.source = Some([192, 0, 2, 11].into()), Some(Stop::Deconfigured)),
+            ("the source in use", |after| after.source = Some(LOCAL.into()), Some(Stop::Quiet)),
+            ("no BFD", |after| after.bfd = None, Some(Stop::Quiet)),
+            ("no BFD and no restart", |after| (after.bfd, after.config.graceful_restart) = (None, None), None),
+        ];
+        for (what, edit, stop) in rows {
+            let mut after = before.clone();
+            edit(&mut after);
+            assert_eq!(reason_to_end(&before, Some(&after), Some(&status)), stop, "{what}");
+        }
+
+        let without_bfd = Session { bfd: None, ..before.clone() };
+        let never_up = SessionStatus { bfd: Some(bfd::Status::default()), ..status };
+        assert_eq!(reason_to_end(&before, Some(&without_bfd), Some(&never_up)), None);
+    }
 
     #[tokio::test]
     async fn session_that_restarts_after_a_bug_keeps_its_router_and_bfd_state() {

@@ -86,6 +86,7 @@ impl Environment {
             restarted: false,
             may_open: self.may_open,
             idle_hold: Duration::from_secs(1),
+            retry_after_failure: self.config.timing.connect_retry,
             last_connection: &mut self.last_connection,
             outputs: &mut self.outputs,
         };

@@ -26,7 +26,7 @@ enum Step {
     Fetch,
     Start,
     Stop(bool),
-    Reset,
+    Reconnect,
     Desired(u8),
     Bfd(u8),
     LinkDown(usize),
@@ -48,7 +48,7 @@ fn steps(longest: usize) -> impl Strategy<Value = Vec<Step>> {
         3 => Just(Step::Fetch),
         1 => Just(Step::Start),
         1 => any::<bool>().prop_map(Step::Stop),
-        1 => Just(Step::Reset),
+        1 => Just(Step::Reconnect),
         2 => (0_u8..20).prop_map(Step::Desired),
         1 => (0_u8..3).prop_map(Step::Bfd),
         1 => any::<[bool; 3]>().prop_map(|[a, b, c]| Step::Configure(a, b, c)),
@@ -95,7 +95,7 @@ fn apply(driver: &mut Driver, step: Step) -> Result<(), String> {
         }
         Step::Start => Input::Start,
         Step::Stop(quiet) => Input::Stop(if quiet { Stop::Quiet } else { Stop::Shutdown("x".into()) }),
-        Step::Reset => Input::Reset("x".into()),
+        Step::Reconnect => Input::Reconnect,
         Step::Desired(count) => Input::Desired(routes(count)),
         Step::LinkDown(which) => Input::LinkDown(driver.connection(which)),
         Step::Bfd(state) => Input::Bfd([BfdState::Unknown, BfdState::Up, BfdState::Down][usize::from(state)]),
@@ -121,7 +121,7 @@ fn apply_all(config: Config, steps: Vec<Step>, loses_connection: bool) -> Result
     apply(&mut driver, Step::Desired(3))?;
     apply(&mut driver, Step::Start)?;
     for step in steps {
-        if loses_connection && matches!(step, Step::Reset) {
+        if loses_connection && matches!(step, Step::Reconnect) {
             // Intended error: the state machine loses a connection and does not close it.
             driver.peer.first = Fsm::default();
         }

@@ -309,7 +309,7 @@ fn is_rejected_open(down: &Down) -> bool {
 /// False if this node ended the session because of its settings, or if the peer kept the other connection of a collision.
 fn is_failure(reason: &DownReason) -> bool {
     match reason {
-        DownReason::Stopped(_) | DownReason::Reset(_) | DownReason::Reconfigured | DownReason::Collision => false,
+        DownReason::Stopped(_) | DownReason::Reconfigured | DownReason::Collision => false,
         DownReason::NotificationReceived(notification) => {
             (notification.code, notification.subcode) != (error::CEASE, cease::COLLISION_RESOLUTION)
         }

@@ -33,9 +33,9 @@ async fn change_resets_only_its_own_session() {
     let other_port = |session: &mut Session| session.port += 1;
     let changes: [(&str, Change<'_>, &str); 4] = [
         ("hold time", &|session| session.config.timing.hold = HoldTime::new(30).unwrap(), "Other Configuration Change"),
-        ("distance", &|session| session.distance = ironlb_model::Distance::Ttl(3), "Administrative Reset"),
-        ("source", &|session| session.source = Some(address(8, 4)), "Administrative Reset"),
-        ("port", &other_port, "Administrative Reset"),
+        ("distance", &|session| session.distance = ironlb_model::Distance::Ttl(3), "Other Configuration Change"),
+        ("source", &|session| session.source = Some(address(8, 4)), "Peer De-configured"),
+        ("port", &other_port, "Peer De-configured"),
     ];
     for (what, change, said) in changes {
         change(&mut to_one);

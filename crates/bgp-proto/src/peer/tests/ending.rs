@@ -53,12 +53,13 @@ fn final_stop_is_a_hard_reset_if_both_sides_sent_the_n_bit() {
 }
 
 #[test]
-fn reset_reconnects_at_once() {
-    let (mut test, first) = TestPeer::established(config(), &their_open(1));
-    test.put(Input::Reset("by hand".into()));
-    assert_eq!(test.notification_codes(), Some((6, 4)));
-    assert!(test.is_closed(first));
-    assert_eq!(test.peer.state(), State::Connect);
+fn reconnect_sends_a_cease_only_without_graceful_restart() {
+    for (config, sent) in [(config(), Some((6, 6))), (restarting(false), None)] {
+        let (mut test, first) = TestPeer::established(config, &restarting_open(false));
+        test.put(Input::Reconnect);
+        assert_eq!((test.notification_codes(), test.is_closed(first)), (sent, true));
+        assert_eq!(test.peer.state(), State::Connect);
+    }
 }
 
 #[test]
@@ -78,6 +79,96 @@ fn only_changes_of_the_open_end_the_session() {
     test.put(Input::Configure(Box::new(Config { timing: shorter, ..config() })));
     assert_eq!((test.notification_codes(), test.is_closed(connection)), (Some((6, 6)), true));
     assert_eq!(test.peer.state(), State::Connect);
+}
+
+type Edit = fn(&mut Config);
+
+const SHORTER_HOLD_TIME: Edit = |config| config.timing.hold = HoldTime::new(9).expect("a valid hold time");
+
+fn edit(test: &mut TestPeer, edit: Edit) {
+    let mut config = test.peer.config().clone();
+    edit(&mut config);
+    test.put(Input::Configure(Box::new(config)));
+}
+
+fn restarting(notification: bool) -> Config {
+    Config { graceful_restart: restart(notification), ..config() }
+}
+
+#[test]
+fn edit_ends_the_session_like_a_restart_if_the_next_one_replaces_the_routes() {
+    let edits: [(&str, Edit); 6] = [
+        ("hold time", SHORTER_HOLD_TIME),
+        ("router ID", |config| config.router_id = id(11)),
+        ("restart time", |config| config.graceful_restart = RestartConfig::new(60, false)),
+        ("N bit", |config| config.graceful_restart = restart(true)),
+        ("ADD-PATH", |config| config.families.entry(IpFamily::V4).or_default().add_path = std::num::NonZeroU8::new(2)),
+        ("one more family", |config| _ = config.families.insert(IpFamily::V6, FamilyConfig::default())),
+    ];
+    for (what, change) in edits {
+        let config = Config { families: [(IpFamily::V4, FamilyConfig::default())].into(), ..restarting(false) };
+        let (mut test, old) = TestPeer::established(config, &restarting_open(false));
+        edit(&mut test, change);
+        assert_eq!((test.notification(), test.is_closed(old)), (None, true), "{what}");
+
+        let new = test.last_connect().expect("connects");
+        test.put(Input::Connected(new));
+        assert_eq!(test.wrote(new), [Wrote::Open(test.peer.config().open(true))], "{what}");
+        test.receive(new, restarting_open(false).encode());
+        test.receive(new, keepalive());
+        assert_eq!(test.updates().len(), 1 + test.peer.config().families.len(), "{what}: routes and End-of-RIBs");
+    }
+}
+
+#[test]
+fn edit_ends_the_routes_if_the_next_session_does_not_replace_them() {
+    let edits: [(&str, Edit); 5] = [
+        ("our AS", |config| config.local_as = asn(64_600)),
+        ("the peer's AS", |config| config.peer_as = asn(64_600).into()),
+        ("no graceful restart", |config| config.graceful_restart = None),
+        ("one family less", |config| _ = config.families.remove(&IpFamily::V6)),
+        ("a family without restart", |config| config.families.entry(IpFamily::V6).or_default().without_restart = true),
+    ];
+    for (what, change) in edits {
+        for n_bit in [false, true] {
+            let (mut test, _) = TestPeer::established(restarting(n_bit), &restarting_open(true));
+            edit(&mut test, change);
+            let sent = test.notification().expect(what);
+            assert_eq!((sent.is_hard_reset(), sent.inner()), (n_bit, Notification::cease(6)), "{what}");
+        }
+    }
+}
+
+#[test]
+fn edit_sends_a_cease_unless_both_sides_have_graceful_restart() {
+    for (ours, theirs) in [(restarting(false), their_open(1)), (config(), restarting_open(false))] {
+        let (mut test, _) = TestPeer::established(ours, &theirs);
+        edit(&mut test, |config| config.graceful_restart = RestartConfig::new(60, false));
+        assert_eq!(test.notification_codes(), Some((6, 6)));
+    }
+}
+
+#[test]
+fn second_edit_before_the_next_session_is_up_sends_no_notification() {
+    let (mut test, _) = TestPeer::established(restarting(false), &restarting_open(false));
+    edit(&mut test, SHORTER_HOLD_TIME);
+    let second = test.last_connect().expect("connects");
+    test.put(Input::Connected(second));
+    edit(&mut test, |config| config.router_id = id(11));
+    assert_eq!((test.notification(), test.is_closed(second)), (None, true));
+}
+
+#[test]
+fn only_the_first_attempt_after_an_edit_is_repeated_early() {
+    let (mut test, _) = TestPeer::established(restarting(false), &restarting_open(false));
+    edit(&mut test, SHORTER_HOLD_TIME);
+    for state in [State::Connect, State::Active] {
+        let refused = test.last_connect().expect("connects");
+        test.put(Input::Connected(refused));
+        test.put(Input::Closed(refused));
+        test.advance(config().timing.idle_hold);
+        assert_eq!(test.peer.state(), state);
+    }
 }
 
 //= https://www.rfc-editor.org/rfc/rfc4724#section-4.1

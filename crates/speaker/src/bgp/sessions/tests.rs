@@ -206,7 +206,7 @@ fn failed_attempts_keep_the_end_of_the_last_session() {
 fn error_code_says_which_side_rejects_the_as_number() {
     let bad_as = || Notification::new(2, 2, Vec::new());
     // Only the NOTIFICATION counts.
-    let refused = DownReason::Reset(String::new());
+    let refused = DownReason::Reconfigured;
     for (reason, sent, want) in
         [(refused, Some(bad_as()), "BadPeerAs"), (DownReason::NotificationReceived(bad_as()), None, "BadLocalAs")]
     {
