@@ -51,7 +51,7 @@ pub(crate) enum Row {
     Internal,
     /// The session waits until BFD is up.
     Bfd,
-    /// The router keeps our routes of both families during our restart and after a NOTIFICATION. In a separate host,
+    /// The router keeps our routes of both families during our restart and after an edit. In a separate host,
     /// which restarts.
     Restart,
     /// The same with BFD, which must not end the routes during our restart.
@@ -207,7 +207,7 @@ impl Row {
             Self::AddPath => Neighbor { add_path: true, ..plain },
             Self::Ipv6NextHop => Neighbor { extended_next_hop: true, ..plain },
             Self::Bfd => Neighbor { bfd: Some(Bfd::each(1000, 3)), ..plain },
-            Self::Restart => Neighbor { graceful_restart: true, ..plain },
+            Self::Restart => Neighbor { graceful_restart: true, add_path: true, ..plain },
             Self::RestartBfd => {
                 // Without this option, BIRD 2.0 removes the routes when BFD goes down, even with AdminDown and during a
                 // graceful restart.

@@ -1,17 +1,20 @@
-//! Events in established sessions: route refresh, shutdown messages, graceful restart, and many routes.
+//! Events in established sessions: route refresh, shutdown messages, graceful restart, edits, and many routes.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::num::NonZeroU8;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use ironlb_bgp::{Leave, Session, SessionStatus};
-use ironlb_bgp_proto::{DownReason, RestartConfig, State};
+use ironlb_bgp_proto::{BfdUse, DownReason, HoldTime, RestartConfig, RouterId, State};
 use ironlb_lab::router::{PeerSession, RoutePath};
 use ironlb_lab::{Network, PATIENCE, Router, Software, wait_for};
-use ironlb_model::{GRACEFUL_SHUTDOWN, Neighbor, NextHop, Prefix, RouteAttributes, RouteKey, Routes};
+use ironlb_model::{
+    Distance, GRACEFUL_SHUTDOWN, IpFamily, Neighbor, NextHop, Prefix, RouteAttributes, RouteKey, Routes,
+};
 
 use crate::Report;
 use crate::bgp::{Speakers, come_up, daemons, shows};
@@ -37,7 +40,9 @@ pub(crate) async fn all(network: &Network, report: &mut Report) -> Result<()> {
         report.check(&format!("{} sends its shutdown message", name_of(router)), outcome);
     }
     restart(network, &mut speakers, report).await?;
-    notification(&mut speakers, &routers, report).await?;
+    // After several ends of a session, OpenBGPD refuses the next one for a minute or more.
+    edits_end_routes(&mut speakers, &routers[..3], report).await?;
+    edits_keep_routes(&mut speakers, &routers[..3], report).await?;
     for router in [routers[0], routers[1]] {
         let shut_down = |session: &mut Session| session.admin_down = Some("out of service".to_owned());
         let outcome = ends_before_bfd(&mut speakers, router, shut_down).await;
@@ -236,52 +241,111 @@ async fn restart(network: &Network, speakers: &mut Speakers, report: &mut Report
     Ok(())
 }
 
-/// If both ends support RFC 8538, the router keeps our routes after a Cease while the session restarts. After a hard
-/// reset, it removes the routes.
-async fn notification(speakers: &mut Speakers, routers: &[&Router], report: &mut Report) -> Result<()> {
+type Edit = fn(&mut Session);
+
+/// The routers keep our routes after edits that need a new session, until that session has replaced them.
+async fn edits_keep_routes(speakers: &mut Speakers, routers: &[&Router], report: &mut Report) -> Result<()> {
     let row = Row::Restart;
-    let knows = |router: &&&Router| {
-        let status = speakers.of(row).and_then(|speaker| speaker.session(&session_name(router, row)));
-        let agreed = status.ok().and_then(|status| status.negotiated.clone()?.graceful_restart);
-        agreed.is_some_and(|restart| restart.notification)
-    };
-    let routers: Vec<&Router> = routers.iter().filter(knows).copied().collect();
-    for software in [Software::Frr, Software::GoBgp] {
-        ensure!(routers.iter().any(|router| router.software() == software), "{software:?} does not support RFC 8538");
+    let edits: [(&str, Edit); 3] = [
+        // The later edits run without the N bit, which makes some routers keep the routes after a Cease.
+        ("restart time and N bit", |session| session.config.graceful_restart = RestartConfig::new(31, false)),
+        ("router ID and ADD-PATH", |session| {
+            session.config.router_id = RouterId::new(Ipv4Addr::new(10, 9, 9, 9)).unwrap_or(session.config.router_id);
+            session.config.families.values_mut().for_each(|family| family.add_path = NonZeroU8::new(2));
+        }),
+        ("TTL and password", |session| (session.distance, session.password) = (Distance::Ttl(3), Some("new".into()))),
+    ];
+    for (what, edit) in edits {
+        let before = edit_and_stay_down(speakers, routers, edit).await?;
+        let marked = join_all(routers.iter().map(|router| is_stale(router, row))).await;
+        speakers.change(row, routers, |session| (session.config.passive, session.password) = (false, None))?;
+        let stay = routers.iter().zip(&before).map(|(router, before)| routes_stay(speakers, router, row, before));
+        for ((router, marked), stayed) in routers.iter().zip(marked).zip(join_all(stay).await) {
+            report.check(&format!("{} keeps routes after an edit of {what}", name_of(router)), marked.and(stayed));
+        }
     }
-    // A change in the OPEN message restarts the session. We do not connect and do not listen, until the test has
-    // checked the routes without a session.
+    speakers.listen(row, true)?;
+
+    // Here nothing delays the next session.
+    let row = Row::RestartBfd;
+    let edits: [(&str, Edit); 2] = [
+        ("a new hold time", |session| session.config.timing.hold = HoldTime::new(8).unwrap_or(HoldTime::DEFAULT)),
+        ("turning off BFD", |session| (session.bfd, session.config.bfd) = (None, BfdUse::Off)),
+    ];
+    for router in routers.iter().filter(|router| row.is_supported_by(router.software())) {
+        for (what, edit) in edits {
+            let before = is_settled(speakers, router, row).await?;
+            speakers.change(row, &[router], edit)?;
+            let outcome = routes_stay(speakers, router, row, &before).await;
+            report.check(&format!("{} with BFD keeps routes after {what}", name_of(router)), outcome);
+        }
+        restore(speakers, &[router], row)?;
+    }
+    Ok(())
+}
+
+/// The routers remove our routes at once after edits after which no session would replace them.
+async fn edits_end_routes(speakers: &mut Speakers, routers: &[&Router], report: &mut Report) -> Result<()> {
+    // Routers with RFC 8538 remove the routes only after a hard reset.
+    let row = Row::Restart;
+    for router in routers.iter().filter(|router| matches!(router.software(), Software::Frr | Software::GoBgp)) {
+        let agreed = is_settled(speakers, router, row).await?.negotiated.and_then(|agreed| agreed.graceful_restart);
+        ensure!(agreed.is_some_and(|restart| restart.notification), "{} does not support RFC 8538", name_of(router));
+    }
+    let ending: [(&str, Edit); 3] = [
+        ("turning off a family", |session| _ = session.config.families.remove(&IpFamily::V6)),
+        ("another source address", |session| session.source = Some(Ipv4Addr::new(192, 168, 0, 99).into())),
+        ("adminDown with another edit", |session| {
+            session.admin_down = Some("out of service".to_owned());
+            session.config.graceful_restart = RestartConfig::new(32, true);
+        }),
+    ];
+    for (what, edit) in ending {
+        edit_and_stay_down(speakers, routers, edit).await?;
+        for router in routers {
+            report.check(&format!("{} removes routes after {what}", name_of(router)), is_gone(router, row).await);
+        }
+        restore(speakers, routers, row)?;
+    }
+    speakers.listen(row, true)
+}
+
+/// Edits the sessions of [`Row::Restart`], and returns their status before the edit. We neither connect nor listen
+/// afterwards, because a new session would hide what the routers do with the routes of the old one.
+async fn edit_and_stay_down(speakers: &mut Speakers, routers: &[&Router], edit: Edit) -> Result<Vec<SessionStatus>> {
+    let row = Row::Restart;
+    let before = try_join_all(routers.iter().map(|router| is_settled(speakers, router, row))).await?;
     speakers.listen(row, false)?;
-    speakers.change(row, &routers, |session| {
-        session.config.graceful_restart = RestartConfig::new(31, true);
+    speakers.change(row, routers, |session| {
+        edit(session);
         session.config.passive = true;
     })?;
-    let marked = join_all(routers.iter().map(|router| is_stale(router, row))).await;
-    speakers.listen(row, true)?;
-    speakers.change(row, &routers, |session| session.config.passive = false)?;
-    let speaking = &*speakers;
-    let outcomes = join_all(routers.iter().zip(marked).map(async |(router, marked)| {
-        marked?;
-        routes_stay(speaking, router, row).await
-    }));
-    let outcomes = outcomes.await;
-    speakers.change(row, &routers, |session| session.admin_down = Some("out of service".to_owned()))?;
-    for (router, outcome) in routers.iter().zip(outcomes) {
-        report.check(&format!("{} keeps routes after a NOTIFICATION", name_of(router)), outcome);
-        report.check(&format!("{} removes routes after a hard reset", name_of(router)), is_gone(router, row).await);
+    Ok(before)
+}
+
+fn restore(speakers: &mut Speakers, routers: &[&Router], row: Row) -> Result<()> {
+    for router in routers {
+        let original = row.session(router)?;
+        speakers.change(row, &[router], |session| *session = original.clone())?;
     }
-    speakers.change(row, &routers, |session| session.admin_down = None)
+    Ok(())
+}
+
+/// Waits until the router has our routes and, in the row with BFD, until BFD is up at both ends.
+async fn is_settled(speakers: &Speakers, router: &Router, row: Row) -> Result<SessionStatus> {
+    let is_up = |status: &SessionStatus| {
+        let has_bfd = status.bfd.as_ref().is_some_and(|bfd| bfd.remote_state == Some(ironlb_bfd_proto::State::Up));
+        status.state == State::Established && (has_bfd || row != Row::RestartBfd)
+    };
+    let status = speakers.of(row)?.reaches(&session_name(router, row), "up", PATIENCE, is_up).await?;
+    is_fresh(speakers, router, row).await?;
+    Ok(status)
 }
 
 /// `change` ends the session. If BFD ended before the Cease, the router could keep our routes for the restart time.
-async fn ends_before_bfd(speakers: &mut Speakers, router: &Router, change: fn(&mut Session)) -> Result<()> {
+async fn ends_before_bfd(speakers: &mut Speakers, router: &Router, change: Edit) -> Result<()> {
     let row = Row::RestartBfd;
-    let is_up = |status: &SessionStatus| {
-        status.state == State::Established
-            && status.bfd.as_ref().is_some_and(|bfd| bfd.remote_state == Some(ironlb_bfd_proto::State::Up))
-    };
-    speakers.of(row)?.reaches(&session_name(router, row), "watched by BFD", PATIENCE, is_up).await?;
-    is_fresh(speakers, router, row).await?;
+    is_settled(speakers, router, row).await?;
     speakers.change(row, &[router], change)?;
     is_gone(router, row).await
 }
@@ -298,8 +362,8 @@ async fn without_bfd(speakers: &mut Speakers, router: &Router) -> Result<()> {
         .map(drop)
 }
 
-/// The session has ended. The router shows the routes all the time, until a new one is up and has sent them again.
-async fn routes_stay(speakers: &Speakers, router: &Router, row: Row) -> Result<()> {
+/// The session `old` ends. The router shows the routes all the time, until a new one is up and has sent them again.
+async fn routes_stay(speakers: &Speakers, router: &Router, row: Row, old: &SessionStatus) -> Result<()> {
     let (name, begin) = (session_name(router, row), Instant::now());
     loop {
         for prefix in row.prefixes()? {
@@ -307,8 +371,9 @@ async fn routes_stay(speakers: &Speakers, router: &Router, row: Row) -> Result<(
             let is_there = all.iter().any(|path| path.peer == Some(row.address()));
             ensure!(is_there, "{prefix} is gone after {:?}: {all:?}", begin.elapsed());
         }
-        let status = speakers.of(row)?.session(&name)?;
-        if status.state == State::Established {
+        // A session that gets a new task has no status for a moment.
+        let status = speakers.of(row)?.session(&name).ok();
+        if status.as_ref().and_then(|status| status.established_at).is_some_and(|at| Some(at) != old.established_at) {
             return is_fresh(speakers, router, row).await;
         }
         ensure!(begin.elapsed() < PATIENCE, "no new session: {status:?}");
