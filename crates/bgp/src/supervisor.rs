@@ -229,12 +229,18 @@ impl Supervisor {
         let first = Wanted { setup, routes: self.routes.get(name).cloned(), bfd: None, stop: None, is_removed: false };
         let (wanted, receiver) = watch::channel(first);
         let (incoming, incoming_receiver) = mpsc::channel(INCOMING);
-        let inputs = SessionInputs { wanted: receiver, incoming: incoming_receiver, addresses: self.addresses.clone() };
+        let mut inputs =
+            SessionInputs { wanted: receiver, incoming: incoming_receiver, addresses: self.addresses.clone() };
 
         let seed = seed_of(name, self.seed);
         let outputs = self.outputs.clone();
         let task = self.tasks.spawn(async move {
-            tokio::time::sleep(delay).await;
+            if !delay.is_zero() {
+                // A connection that waited here would collide with our own. A router can take the later one for another
+                // restart, and then removes the stale routes (RFC 4724 §4.2).
+                let refuse = async { while inputs.incoming.recv().await.is_some() {} };
+                let _ = tokio::time::timeout(delay, refuse).await;
+            }
             session::run(session_name, seed, restarted, inputs, outputs).await;
         });
 
