@@ -139,6 +139,10 @@ pub enum SessionError {
     BadRouterId,
     /// One side got no message for the hold time.
     HoldTimerExpired,
+    /// The router has ended the session, because the node advertised more prefixes than the router allows.
+    PrefixLimit,
+    /// The router already has a session with the node's address.
+    OtherSession,
     /// Only the message says more.
     #[default]
     Other,
@@ -159,6 +163,8 @@ impl SessionError {
             Self::BfdDown => Reason::BfdDown.name(),
             Self::BadRouterId => "BadRouterId",
             Self::HoldTimerExpired => "HoldTimerExpired",
+            Self::PrefixLimit => "PrefixLimit",
+            Self::OtherSession => "OtherSession",
             Self::Other => "Other",
         }
     }
@@ -177,6 +183,8 @@ impl SessionError {
             Self::BfdDown,
             Self::BadRouterId,
             Self::HoldTimerExpired,
+            Self::PrefixLimit,
+            Self::OtherSession,
         ];
         known.into_iter().find(|error| error.code() == code).unwrap_or_default()
     }

@@ -62,7 +62,8 @@ impl Notification {
     }
 
     /// The NOTIFICATION inside a hard reset. Any other NOTIFICATION is returned unchanged.
-    pub(crate) fn inner(&self) -> Self {
+    #[must_use]
+    pub fn inner(&self) -> Self {
         match (self.is_hard_reset(), self.data.as_slice()) {
             (true, [code, subcode, data @ ..]) => Self::new(*code, *subcode, data.to_vec()),
             _ => self.clone(),

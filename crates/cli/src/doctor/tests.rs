@@ -382,11 +382,22 @@ fn the_newest_error_of_a_session_chooses_its_fix() {
         ("Timeout", "passwords"),
         ("HoldTimerExpired", "router's load"),
         ("SpeakerExited", "next speaker pod"),
+        ("PrefixLimit", "prefix limit"),
+        ("OtherSession", "docs/neighbors.md"),
     ] {
         let session =
             json!({"state": "IDLE", "lastError": "any text", "lastErrorCode": error, "lastEnd": "hold timer expired"});
         let page = examine(&facts(&with_session(&session))).json();
         assert!(page["findings"][0]["fix"].as_str().unwrap().contains(want), "{error}: {page}");
+    }
+}
+
+#[test]
+fn session_that_is_up_again_names_the_prefix_limit_or_another_daemon() {
+    for (error, want) in [("PrefixLimit", "prefix limit"), ("ConnectionClosed", "other BGP daemon")] {
+        let session = json!({"lastErrorCode": error, "lastEnd": "any text", "lastEndTime": "2026-01-02T03:00:00Z"});
+        let finding = examine(&facts(&with_session(&session))).json()["findings"][0].clone();
+        assert!(finding["reason"] == "BgpSessionFlapping" && finding["fix"].to_string().contains(want), "{finding}");
     }
 }
 

@@ -28,7 +28,8 @@ fn fix_for(error: SessionError) -> &'static str {
         }
         SessionError::ConnectionClosed => {
             "Add the node's address as a neighbor on the router. If it is there, check the router's log: after an \
-             error, a router may refuse the node for some minutes."
+             error, a router may refuse the node for some minutes. It also refuses the node while another BGP daemon \
+             on the node has the session."
         }
         SessionError::Unreachable => {
             "Check `spec.conf.neighborAddress` of the BgpPeer, that the router is up, and the node's route to it."
@@ -38,6 +39,15 @@ fn fix_for(error: SessionError) -> &'static str {
              wrong, or the router has TTL security (GTSM) and needs `spec.ttlSecurity`."
         }
         SessionError::HoldTimerExpired => "Check the network between the node and the router, and the router's load.",
+        SessionError::PrefixLimit => {
+            "Raise the router's prefix limit for the node, or advertise fewer prefixes with \
+             `spec.bgp.aggregationLength` of the Eip. Then reset the session on the router."
+        }
+        SessionError::OtherSession => {
+            "The router has another session with the node's address. If this lasts longer than the hold time, look for \
+             another BGP daemon on the node, such as that of Calico, Cilium or kube-vip. Give ironlb its own address \
+             or another router (docs/neighbors.md#calico-has-sessions-with-your-routers)."
+        }
         SessionError::BfdDown => Reason::BfdDown.fix(),
         SessionError::Other => Reason::BgpSessionDown.fix(),
     }
@@ -154,7 +164,10 @@ fn check_established_session(session: &SessionDetails, peering: Option<&Peering>
         found.add(Reason::BfdDown, object, why);
     }
     if let Some(why) = &session.recent_end {
-        found.add(Reason::BgpSessionFlapping, object, why);
+        // Some routers accept the node again after a pause. Any other error may be that of a later attempt.
+        let hit_limit = session.error == SessionError::PrefixLimit;
+        let fix = if hit_limit { fix_for(session.error) } else { Reason::BgpSessionFlapping.fix() };
+        found.add_with_fix(Reason::BgpSessionFlapping, object, why, fix);
     }
     if !session.has_graceful_restart {
         found.add(Reason::GracefulRestartDisabled, object, "");

@@ -237,7 +237,7 @@ reasons! {
             "troubleshooting.md#bgp-has-no-session-or-no-route";
         BgpSessionFlapping: Warning, "A BGP session went down in the last ten minutes, and is up again.",
             "`ironlb bgp` shows how often. If it keeps happening, check the link, the router's logs and load, and the \
-             BGP and BFD timers.";
+             BGP and BFD timers. Also check that no other BGP daemon on the node connects to this router.";
         BfdDown: Error, "A BFD session is down.",
             "Enable BFD for each node on the router, and allow UDP port 3784 in both directions (4784 for multihop).";
         AddressFamilyNotEnabled: Error, "No session carries routes of this address family.",

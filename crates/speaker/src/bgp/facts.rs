@@ -12,6 +12,7 @@ use std::time::Duration;
 use ironlb_announce::BgpPlan;
 use ironlb_api::{SpeakerBfd, SpeakerBgp, SpeakerListener, SpeakerSession, SpeakerSessionFamily};
 use ironlb_bgp::{Listening, SessionStatus, Status, bfd};
+use ironlb_bgp_proto::codec::Notification;
 use ironlb_bgp_proto::codec::iana::{cease, error, open};
 use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_k8s::time::api_time;
@@ -136,7 +137,7 @@ impl BgpFacts {
         }
     }
 
-    /// The kind of the newest error in [`BgpFacts::error`].
+    /// The kind of the newest error in [`BgpFacts::error`], or of the earlier error that causes it.
     fn error_kind(&self, peer: &str) -> Option<SessionError> {
         if let Some(error) = self.unmet.get(peer) {
             return Some(if *error == Unmet::Exited { SessionError::SpeakerExited } else { SessionError::Other });
@@ -147,7 +148,12 @@ impl BgpFacts {
         // For minutes after a rejected OPEN, BIRD closes each connection.
         let follows_rejection = status.trouble_kind == SessionError::ConnectionClosed
             && matches!(last_end, Some(SessionError::BadPeerAs | SessionError::BadLocalAs | SessionError::BadRouterId));
-        if has_trouble && !follows_rejection { Some(status.trouble_kind) } else { last_end }
+        let newest = if has_trouble && !follows_rejection { Some(status.trouble_kind) } else { last_end };
+
+        // After too many prefixes, a router refuses the node until an operator resets the session.
+        let is_refused = matches!(newest, Some(SessionError::ConnectionClosed | SessionError::ConnectionRefused));
+        let hit_limit = status.last_end.as_ref().map(kind_of_end) == Some(SessionError::PrefixLimit);
+        if is_refused && hit_limit { Some(SessionError::PrefixLimit) } else { newest }
     }
 
     /// `boot_time` is the time from 1970 to the start of the node's clock.
@@ -234,10 +240,13 @@ fn kind_of_end(down: &Down) -> SessionError {
         DownReason::BfdDown => return SessionError::BfdDown,
         _ => {}
     }
-    match down.notification().map(|notification| (notification.code, notification.subcode)) {
+    // With graceful restart, a hard reset may contain the NOTIFICATION (RFC 8538 section 3.1).
+    match down.notification().map(Notification::inner).map(|inner| (inner.code, inner.subcode)) {
         Some((error::OPEN, open::BAD_PEER_AS)) if down.sent.is_some() => SessionError::BadPeerAs,
         Some((error::OPEN, open::BAD_PEER_AS)) => SessionError::BadLocalAs,
         Some((error::CEASE, cease::CONNECTION_REJECTED)) => SessionError::ConnectionClosed,
+        Some((error::CEASE, cease::MAXIMUM_PREFIXES)) => SessionError::PrefixLimit,
+        Some((error::CEASE, cease::COLLISION_RESOLUTION)) if down.sent.is_none() => SessionError::OtherSession,
         Some((error::CEASE, cease::BFD_DOWN)) => SessionError::BfdDown,
         Some((error::OPEN, open::BAD_IDENTIFIER)) => SessionError::BadRouterId,
         Some((error::HOLD_TIMER | error::SEND_HOLD_TIMER, _)) => SessionError::HoldTimerExpired,

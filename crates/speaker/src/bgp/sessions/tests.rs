@@ -223,6 +223,41 @@ fn error_code_says_which_side_rejects_the_as_number() {
 }
 
 #[test]
+fn error_code_names_the_prefix_limit_while_the_router_refuses_the_node() {
+    use ironlb_model::SessionError::{ConnectionClosed, ConnectionRefused, Timeout};
+    let (limit, in_hard_reset) = (Notification::cease(1), Notification::new(6, 9, vec![6, 1]));
+    for (end, trouble, want) in [
+        (&limit, ConnectionClosed, "PrefixLimit"),
+        (&in_hard_reset, ConnectionRefused, "PrefixLimit"),
+        (&limit, Timeout, "Timeout"),
+    ] {
+        let facts = facts(&with_peers(&[("leaf", peering())]), |session| {
+            let down = |reason, was_up| Some(Down { reason, sent: None, was_up, retry_at: None });
+            session.last_end = down(DownReason::NotificationReceived(end.clone()), true);
+            session.last_down = down(DownReason::ConnectionClosed, false);
+            session.trouble = Some("any text".to_owned());
+            session.trouble_kind = trouble;
+        });
+        let sessions = facts.speaker(&BgpReport::default(), Duration::ZERO).sessions.expect("a list");
+        assert_eq!(sessions[0].last_error_code.as_deref(), Some(want));
+    }
+}
+
+#[test]
+fn only_a_collision_that_the_router_reports_shows_another_session() {
+    let collision = || Notification::cease(7);
+    for (reason, sent, want) in [
+        (DownReason::NotificationReceived(collision()), None, "OtherSession"),
+        (DownReason::Collision, Some(collision()), "Other"),
+    ] {
+        let down = Down { reason, sent, was_up: false, retry_at: None };
+        let facts = facts(&with_peers(&[("leaf", peering())]), |session| session.last_down = Some(down.clone()));
+        let sessions = facts.speaker(&BgpReport::default(), Duration::ZERO).sessions.expect("a list");
+        assert_eq!(sessions[0].last_error_code.as_deref(), Some(want));
+    }
+}
+
+#[test]
 fn bgp_peer_without_possible_session_has_a_reason() {
     let other = |address: &str| Peering { neighbor: Neighbor::Address(site::ip(address)), ..peering() };
     let six = Peering { families: [(IpFamily::V6, FamilySettings::default())].into(), ..other("192.0.2.253") };
