@@ -22,7 +22,7 @@ pub struct ObjectFinding {
     /// That of the reason, unless the evidence shows that clients are served.
     pub severity: Severity,
     /// That of the reason, unless the evidence shows a better one.
-    pub fix: &'static str,
+    pub fix: String,
 }
 
 impl ObjectFinding {
@@ -36,7 +36,7 @@ impl ObjectFinding {
             object: object.to_string(),
             message: message.to_string(),
             severity: reason.severity(),
-            fix: reason.fix(),
+            fix: reason.fix().to_owned(),
         }
     }
 }
@@ -61,14 +61,8 @@ impl Findings {
             .push(ObjectFinding { severity: Severity::Warning, ..ObjectFinding::new(reason.name(), object, message) });
     }
 
-    pub(crate) fn add_with_fix(
-        &mut self,
-        reason: Reason,
-        object: impl Display,
-        message: impl Display,
-        fix: &'static str,
-    ) {
-        self.0.push(ObjectFinding { fix, ..ObjectFinding::new(reason.name(), object, message) });
+    pub(crate) fn add_with_fix(&mut self, reason: Reason, object: impl Display, message: impl Display, fix: &str) {
+        self.0.push(ObjectFinding { fix: fix.to_owned(), ..ObjectFinding::new(reason.name(), object, message) });
     }
 
     pub(crate) fn add_condition(&mut self, object: impl Display, condition: &Condition) {

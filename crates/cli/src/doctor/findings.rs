@@ -63,7 +63,7 @@ impl Test {
 type Cases = BTreeMap<String, Vec<String>>;
 
 /// The severity, the reason, the fix, and the name of the reason.
-type Kind = (Severity, Reason, &'static str, String);
+type Kind = (Severity, Reason, String, String);
 
 /// The results of all checks.
 #[derive(Debug, Default)]

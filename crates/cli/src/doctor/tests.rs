@@ -413,6 +413,29 @@ fn session_without_an_answer_names_multihop_and_ttl_security() {
 }
 
 #[test]
+fn router_in_another_subnet_changes_the_fix() {
+    let failed = |error: &str| json!({"state": "CONNECT", "lastErrorCode": error});
+    let without_bfd = |state: &str| json!({"state": state, "bfd": {"state": "Down"}});
+    let (near, far) = ("192.0.2.254", "198.51.100.1");
+    for (session, router, is_multihop, text, is_named) in [
+        (failed("Timeout"), far, false, "node's labels", true),
+        (failed("ConnectionClosed"), far, false, "node's labels", true),
+        (failed("ConnectionClosed"), near, false, "node's labels", false),
+        (failed("PrefixLimit"), far, false, "node's labels", false),
+        (without_bfd("ESTABLISHED"), far, false, "spec.bfd.multihop", true),
+        (without_bfd("CONNECT"), far, false, "spec.bfd.multihop", true),
+        (without_bfd("ESTABLISHED"), far, true, "spec.bfd.multihop", false),
+        (without_bfd("ESTABLISHED"), near, false, "spec.bfd.multihop", false),
+    ] {
+        let mut patch = with_session(&session);
+        let spec = json!({"conf": {"neighborAddress": router}, "bfd": {"enabled": true, "multihop": is_multihop}});
+        merge(&mut patch, &json!({"BgpPeer leaf": {"spec": spec}}));
+        let finding = examine(&facts(&patch)).json()["findings"][0].clone();
+        assert_eq!(finding["fix"].as_str().unwrap().contains(text), is_named, "{patch}: {finding}");
+    }
+}
+
+#[test]
 fn unreachable_api_server_is_one_finding_with_its_address() {
     let mut facts = facts(&json!({}));
     facts.installation.server = "https://10.96.0.1".to_owned();

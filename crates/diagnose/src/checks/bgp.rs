@@ -10,8 +10,14 @@ use crate::finding::{Findings, Installation, SessionDetails};
 /// `datacenter`.
 const SHORT_HOLD_SECONDS: u64 = 9;
 
-const MULTIHOP: &str = "The router is not in a subnet of the node. Check `spec.conf.neighborAddress`. If it is right, set \
-    `spec.ebgpMultihop` in the BgpPeer, and multihop on the router.";
+const OTHER_RACK: &str = "The router is not in a subnet of the node. If the router is that of another rack, correct the \
+    node's labels or `spec.nodeSelector` of the BgpPeer.";
+
+const MULTIHOP: &str = "Check `spec.conf.neighborAddress`. If it is right, set `spec.ebgpMultihop` in the BgpPeer, and \
+    multihop on the router.";
+
+const BFD_MULTIHOP: &str = "The router is not in a subnet of the node. Set `spec.bfd.multihop: true` in the BgpPeer, \
+    enable multihop BFD on the router, and allow UDP port 4784 in both directions.";
 
 fn fix_for(error: SessionError) -> &'static str {
     match error {
@@ -127,7 +133,7 @@ fn check_session(
 ) {
     let object = format!("{} to BgpPeer {}", report.node, session.peer);
     let Some(why) = &session.why_down else {
-        check_established_session(session, peering, &object, found);
+        check_established_session(report, session, peering, &object, found);
         return;
     };
     if let Some(reason) = report.bgp.refused.get(&session.peer) {
@@ -139,7 +145,8 @@ fn check_session(
     if let Some(why) = &session.why_bfd_is_down
         && matches!(session.error, SessionError::BfdDown | SessionError::Other)
     {
-        found.add(Reason::BfdDown, object, format!("{why}; the BGP session is down too"));
+        let message = format!("{why}; the BGP session is down too");
+        found.add_with_fix(Reason::BfdDown, object, message, fix_for_bfd(report, peering));
         return;
     }
 
@@ -148,20 +155,42 @@ fn check_session(
         Some(asn) if session.error == SessionError::BadLocalAs => format!("{why}; the node has AS number {asn}"),
         _ => why.clone(),
     };
-    let is_silent = matches!(session.error, SessionError::Unreachable | SessionError::Timeout);
-    let is_too_far = is_silent && peering.is_some_and(|peering| needs_multihop(snapshot, report, peering));
-    found.add_with_fix(
-        Reason::BgpSessionDown,
-        object,
-        message,
-        if is_too_far { MULTIHOP } else { fix_for(session.error) },
-    );
+    let fix = match peering.filter(|peering| is_behind_router(report, peering)) {
+        Some(peering) => fix_for_distant_router(snapshot, peering, session.error),
+        None => fix_for(session.error).to_owned(),
+    };
+    found.add_with_fix(Reason::BgpSessionDown, object, message, &fix);
+}
+
+fn fix_for_distant_router(snapshot: &Snapshot, peering: &Peering, error: SessionError) -> String {
+    use SessionError::*;
+    match error {
+        Unreachable | Timeout if has_ttl_of_one(snapshot, peering) => format!("{OTHER_RACK} {MULTIHOP}"),
+        // The router of another rack does not know the node.
+        Unreachable | Timeout | ConnectionRefused | ConnectionClosed => format!("{OTHER_RACK} {}", fix_for(error)),
+        _ => fix_for(error).to_owned(),
+    }
+}
+
+fn fix_for_bfd(report: &SpeakerReport, peering: Option<&Peering>) -> &'static str {
+    let single_hop = peering.filter(|peering| peering.bfd.as_ref().is_some_and(|bfd| bfd.multihop_min_ttl.is_none()));
+    if single_hop.is_some_and(|peering| is_behind_router(report, peering)) {
+        BFD_MULTIHOP
+    } else {
+        Reason::BfdDown.fix()
+    }
 }
 
 /// Warns if the session flaps, or lacks a protection against restarts and failures.
-fn check_established_session(session: &SessionDetails, peering: Option<&Peering>, object: &str, found: &mut Findings) {
+fn check_established_session(
+    report: &SpeakerReport,
+    session: &SessionDetails,
+    peering: Option<&Peering>,
+    object: &str,
+    found: &mut Findings,
+) {
     if let Some(why) = &session.why_bfd_is_down {
-        found.add(Reason::BfdDown, object, why);
+        found.add_with_fix(Reason::BfdDown, object, why, fix_for_bfd(report, peering));
     }
     if let Some(why) = &session.recent_end {
         // Some routers accept the node again after a pause. Any other error may be that of a later attempt.
@@ -184,14 +213,17 @@ fn check_established_session(session: &SessionDetails, peering: Option<&Peering>
     }
 }
 
-/// True if the node sends with TTL 1 to an external router that is not on one of its links.
-fn needs_multihop(snapshot: &Snapshot, report: &SpeakerReport, peering: &Peering) -> bool {
+/// True if the peer is not on one of the node's links.
+fn is_behind_router(report: &SpeakerReport, peering: &Peering) -> bool {
     let Neighbor::Address(router) = peering.neighbor else { return false };
+    let mut subnets = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
+    !(router.is_loopback() || report.gateways.contains(&router) || subnets.any(|subnet| subnet.contains(&router)))
+}
+
+/// True if the peer is external, and the BgpPeer sets no TTL.
+fn has_ttl_of_one(snapshot: &Snapshot, peering: &Peering) -> bool {
     let is_internal = snapshot.bgp_confs.values().any(|conf| {
         conf.local_config.as_ref().is_some_and(|own| own.asn.is_some_and(|asn| peering.asn.is_internal(asn)))
     });
-    let mut subnets = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
-    let is_on_link =
-        router.is_loopback() || report.gateways.contains(&router) || subnets.any(|subnet| subnet.contains(&router));
-    peering.distance == Distance::Default && !is_internal && !is_on_link
+    peering.distance == Distance::Default && !is_internal
 }
