@@ -8,6 +8,7 @@ use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerRepo
 use super::{Attempt, Outcome, is_on_link, other_default_interface, shared_subnet};
 
 const SECOND_NETWORK: &str = "docs/layer2.md#addresses-on-a-second-network";
+const RETURN_PATH: &str = "docs/return-path.md";
 const CLIENTS_BESIDE_NODES: &str = "docs/routers.md#clients-in-the-subnet-of-the-nodes";
 const NODE_FIREWALL: &str = "check that the nodes' firewall allows forwarding";
 const NODE_AS_GATEWAY: &str = "if a node is this machine's VPN gateway or router, it drops the packets unless it has a \
@@ -65,7 +66,7 @@ impl Failure<'_> {
         if let Some(cause) = self.redirect_past_gateway() {
             return cause;
         }
-        if let Some(cause) = self.replies_on_other_interface() {
+        if let Some(cause) = self.replies_on_other_interface().or_else(|| self.replies_past_router()) {
             return cause;
         }
         "look for a stateful firewall that sees only one direction, or for an overloaded pod".to_owned()
@@ -151,7 +152,7 @@ impl Failure<'_> {
         if self.uses_bgp() {
             let cause = "check that the router has accepted the BGP route, that this machine uses that router, \
                          and that no firewall drops the address";
-            return Some(cause.to_owned());
+            return Some(self.replies_past_router().map_or(cause.to_owned(), |first| format!("{first}; then {cause}")));
         }
 
         if let Some((report, interface)) = self.owner()
@@ -204,6 +205,32 @@ impl Failure<'_> {
              and a firewall or rp_filter drops the connection; set spec.gateways of the Eip ({SECOND_NETWORK})",
             report.node, interface.name, other.name
         ))
+    }
+
+    /// The cause if a node advertises the address only to routers on other interfaces than that of its default route.
+    fn replies_past_router(&self) -> Option<String> {
+        // A client beside the node gets its replies without the default route.
+        if !self.uses_bgp() || self.gateway().is_some() || self.is_routed_beside_node() {
+            return None;
+        }
+        let (eip, vip) = (self.eip()?, self.vip());
+        let mut advertising =
+            self.snapshot.speakers.values().filter(|one| one.ready && one.bgp.advertised.contains(&vip));
+        advertising.find_map(|report| {
+            let mut paths = Vec::new();
+            for peer in report.bgp.established.keys().filter(|peer| eip.routes.allows(peer)) {
+                let router = report.bgp.sessions.get(peer)?.neighbor.as_ref()?.parse().ok()?;
+                let interface = report.interfaces.iter().find(|interface| is_on_link(&interface.prefixes, router))?;
+                paths.push((interface, other_default_interface(report, interface, vip)?));
+            }
+            let (interface, other) = paths.first()?;
+            Some(format!(
+                "node {} has its router on {} and its default route on {}, so replies probably take another path, \
+                 and a firewall or rp_filter drops the connection; add the router to spec.gateways of the Eip \
+                 ({RETURN_PATH})",
+                report.node, interface.name, other.name
+            ))
+        })
     }
 
     /// True if this machine is on the subnet of the address, or got an answer from the node or from another address of

@@ -124,6 +124,29 @@ fn cause_fits_the_protocol_and_the_evidence() {
 }
 
 #[test]
+fn gateways_are_named_if_no_router_is_on_the_interface_of_the_default_route() {
+    let (on_default, on_vlan, reflector) = ("192.0.2.254", "172.17.0.254", "203.0.113.1");
+    for (routers, gateway, outcome, is_named) in [
+        (vec![on_vlan], None, SILENT, true),
+        (vec![on_vlan], None, Stalled, true),
+        (vec![on_vlan], Some(on_vlan), SILENT, false),
+        (vec![on_vlan, on_default], None, SILENT, false),
+        (vec![reflector], None, SILENT, false),
+    ] {
+        let mut site = bgp_site();
+        site.eips.values_mut().for_each(|eip| Arc::make_mut(eip).gateways = Vec::from_iter(gateway.map(ip)));
+        let bgp = &mut Arc::make_mut(site.speakers.values_mut().next().unwrap()).bgp;
+        for router in &routers {
+            bgp.established.insert(router.to_string(), [IpFamily::V4].into());
+            bgp.sessions.entry(router.to_string()).or_default().neighbor = Some(router.to_string());
+        }
+        let attempts = [attempt("10.0.0.1:80", outcome, Some(Works))];
+        let found = connection_findings(&site, &attempts, &[FAR.parse().unwrap()]).remove(0);
+        assert_eq!(found.message.contains("spec.gateways"), is_named, "{routers:?}: {found:?}");
+    }
+}
+
+#[test]
 fn silent_owner_is_named_if_another_node_works() {
     let (mut site, ironlb) = site();
     for number in 2..9 {
