@@ -15,6 +15,7 @@ use ironlb_model::{
 };
 
 use crate::announcers::Announcers;
+use crate::maintenance::{bgp_advice, layer2_advice};
 use crate::obstacle::{Obstacle, preferred_nodes};
 use crate::service::{current_conditions, visible_overlay};
 
@@ -54,6 +55,8 @@ pub struct VipReport {
     /// The nodes that do not announce the vip and do not report why. The reason comes from the objects.
     pub silent: Vec<(NodeName, Obstacle)>,
     pub conflict: Option<AddressConflict>,
+    /// What to do about each cordoned or drained node that still announces the vip.
+    pub before_reboot: Vec<String>,
 }
 
 /// Explains the decision on one Service. `None` if the Service does not exist.
@@ -114,8 +117,25 @@ fn vip_report(
         advertising: announcers.advertising(vip),
         withheld: announcers.withheld(vip.address),
         conflict: overlay.conflicts.get(&vip.address).cloned(),
+        before_reboot: before_reboot(snapshot, vip, announcers),
         vip: vip.clone(),
     }
+}
+
+fn before_reboot(snapshot: &Snapshot, vip: &Vip, announcers: &Announcers<'_>) -> Vec<String> {
+    let address = vip.address;
+    let mut steps = Vec::new();
+    for (name, _) in announcers.answering(address) {
+        if snapshot.nodes.get(&name).is_some_and(|node| node.cordoned && node.drain.is_none()) {
+            steps.push(format!("node {name} keeps {address} after its cordon; {}", layer2_advice(&name)));
+        }
+    }
+    for (name, _) in announcers.advertising(vip) {
+        if let Some(advice) = snapshot.nodes.get(&name).and_then(|node| bgp_advice(node, &name)) {
+            steps.push(format!("node {name} still advertises {address}; {advice}"));
+        }
+    }
+    steps
 }
 
 #[cfg(test)]

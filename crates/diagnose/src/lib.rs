@@ -27,6 +27,7 @@ mod connections;
 mod eip;
 mod explain;
 mod finding;
+mod maintenance;
 mod obstacle;
 mod overview;
 mod service;

@@ -235,8 +235,10 @@ fn problems_of_the_installation_are_found() {
 fn problems_of_nodes_are_found() {
     let reports = |kind| with_conditions("Speaker n1", &[condition(kind, "True", "Reason")]);
     let status = |status: Value| json!({"Speaker n1": {"status": status}});
-    let cordoned =
-        |status: Value| json!({"Node n1": {"spec": {"unschedulable": true}}, "Speaker n1": {"status": status}});
+    let cordoned = |mut status: Value| {
+        status["bgp"] = json!({"advertised": []});
+        json!({"Node n1": {"spec": {"unschedulable": true}}, "Speaker n1": {"status": status}})
+    };
     let without_proxy = json!({"status": {"kubeProxyAnswers": false}});
     let same_address = json!({"status": {"addresses": [{"type": "InternalIP", "address": "10.0.2.15"}]}});
     let deaf = json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hellos": {"missing": ["n2"]}}]);
@@ -266,6 +268,19 @@ fn problems_of_nodes_are_found() {
         (json!({"Speaker n1": without_proxy}), "Error KubeProxyDown"),
         (json!({"Speaker n1": without_proxy, "Speaker n2": without_proxy}), ""),
     ]);
+}
+
+#[test]
+fn route_of_a_node_in_maintenance_names_the_annotation_and_the_router() {
+    let cordoned = json!({"spec": {"unschedulable": true}});
+    let annotated = json!({"metadata": {"annotations": {"ironlb.io/drain": "true"}}});
+    for (node, needs_annotation) in [(cordoned, true), (annotated, false)] {
+        let facts = facts(&json!({"Node n1": node}));
+        assert_eq!(names(&facts), "Warning RebootNotSafe");
+        let text = examine(&facts).text().to_string();
+        assert!(text.contains("Node n1: it still advertises 10.0.0.1") && text.contains("on the router"), "{text}");
+        assert_eq!(text.contains("ironlb.io/drain=true"), needs_annotation, "{text}");
+    }
 }
 
 #[test]

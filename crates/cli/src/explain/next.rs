@@ -1,6 +1,7 @@
 //! What the user can do next.
 
 use ironlb_api::names::annotation;
+use ironlb_diagnose::MAX_NAMED;
 use ironlb_ipam::NotOurs;
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{ConditionStatus, Reason};
@@ -30,6 +31,8 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
         if steps.is_empty() && !page.explanation.issues.is_empty() {
             steps.push("correct the problems listed above".to_owned());
         }
+        let before_reboot = page.explanation.vips.iter().flat_map(|report| report.before_reboot.iter().take(MAX_NAMED));
+        steps.extend(before_reboot.map(|step| format!("{}: {step}", Reason::RebootNotSafe)));
     }
 
     if steps.is_empty() {

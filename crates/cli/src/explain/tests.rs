@@ -192,6 +192,25 @@ fn advertised_by_some_nodes() {
 }
 
 #[test]
+fn node_in_maintenance_that_still_announces_is_the_next_step() {
+    let owner = speaker("n1", "{vip: 10.0.0.1, interface: eth0}", "");
+    let layer2 = objects(&[web("", "", HELD), default_eip("pool", "10.0.0.1"), node("n1"), owner]);
+    let annotate = "kubectl annotate node n1 ironlb.io/drain=true";
+    for (mut cluster, name, drain, want) in [
+        (layer2, "n1", None, Some(annotate)),
+        (with_bgp(), "n1", None, Some(annotate)),
+        (with_bgp(), "n1", Some(ironlb_model::DrainCause::Annotation), Some("so check on the router")),
+        (with_bgp(), "n3", None, None),
+    ] {
+        let node = Arc::make_mut(cluster.nodes.get_mut(&name.into()).unwrap());
+        (node.cordoned, node.drain) = (true, drain);
+        let text = page(&cluster);
+        assert_eq!(text.contains("RebootNotSafe: node "), want.is_some(), "{text}");
+        assert!(want.is_none_or(|want| text.contains(want)), "{text}");
+    }
+}
+
+#[test]
 fn of_many_nodes_the_first_are_listed_and_the_rest_counted() {
     let mut cluster = with_bgp();
     for n in 0..25 {

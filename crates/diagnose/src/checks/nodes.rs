@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::well_known::annotation::DRAIN;
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
 use ironlb_model::{DrainCause, Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport, is_same_lan};
 
 use crate::finding::{Findings, Installation, SpeakerDetails};
+use crate::maintenance::{bgp_advice, layer2_advice};
 use crate::obstacle::is_selected;
 use crate::text::named;
 
@@ -67,10 +67,13 @@ fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &Spea
         found.add(Reason::NodeDrained, &node, cause);
     } else if is_cordoned && !report.owned.is_empty() {
         let cause = why_addresses_stay(report, details);
-        let message = format!(
-            "it keeps {}, because {cause}; run kubectl annotate node NODE {DRAIN}=true, which can reset them",
-            named(report.owned.keys())
-        );
+        let message = format!("it keeps {}, because {cause}; {}", named(report.owned.keys()), layer2_advice("NODE"));
+        found.add(Reason::RebootNotSafe, &node, message);
+    }
+    if !report.bgp.advertised.is_empty()
+        && let Some(advice) = snapshot.nodes.get(&report.node).and_then(|node| bgp_advice(node, "NODE"))
+    {
+        let message = format!("it still advertises {}; {advice}", named(report.bgp.advertised.iter()));
         found.add(Reason::RebootNotSafe, &node, message);
     }
 

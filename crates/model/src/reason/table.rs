@@ -148,7 +148,7 @@ reasons! {
             "If the node should announce, change its labels or the chart values listed in the message.";
         NodeDrained: Warning, "The node is drained, so it hands over each address that another node can announce.",
             "After the maintenance, remove the annotation `ironlb.io/drain` or the taint from the Node.";
-        RebootNotSafe: Warning, "A cordoned or drained node still owns addresses or serves open connections.",
+        RebootNotSafe: Warning, "A cordoned or drained node still announces addresses or serves open connections.",
             "Before you reboot the node, follow the instructions in the message.",
             "connections.md#before-you-reboot-a-node";
         OtherNodePreferred: Info, "This node does not announce the address, because another node does.", "";
