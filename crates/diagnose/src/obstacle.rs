@@ -40,6 +40,8 @@ pub enum Obstacle {
     NodeBooting,
     /// The report of the speaker does not list all its vips.
     NotListed,
+    /// Another Service with the policy `Local` has the vip too. The speakers choose the nodes by the pods of both.
+    SharedWithLocal,
     /// The objects show no reason.
     NotYetAnnounced,
 }
@@ -62,6 +64,7 @@ impl Obstacle {
             Self::OthersPreferred => Reason::OtherNodePreferred,
             Self::NodeBooting => Reason::OtherNodePreferred,
             Self::NotListed => Reason::StatusTruncated,
+            Self::SharedWithLocal => Reason::Shared,
             Self::NotYetAnnounced => Reason::NotYetAnnounced,
         }
     }
@@ -109,6 +112,10 @@ impl fmt::Display for Obstacle {
             Self::NotListed => {
                 f.write_str("this node's Speaker has a truncated address list that does not include this address")
             }
+            Self::SharedWithLocal => f.write_str(
+                "another Service on this address has externalTrafficPolicy Local, so its pods also decide which nodes \
+                 advertise; run `ironlb explain` for that Service",
+            ),
             Self::NotYetAnnounced => f.write_str("this node has not yet reported whether it announces the address"),
         }
     }

@@ -50,7 +50,12 @@ pub(crate) fn nodes(
     let needs_layer2_reason = eip.in_layer2() && !is_answered;
     let needs_bgp_reason = eip.in_bgp() && !is_bgp_explained;
 
-    let search = ObstacleSearch { snapshot, vip, service, eip, announcers };
+    let is_shared_with_local = snapshot.services.values().any(|other| {
+        other.id != service.id
+            && other.traffic_policy == TrafficPolicy::Local
+            && other.addresses().any(|held| held == vip.address)
+    });
+    let search = ObstacleSearch { snapshot, vip, service, eip, announcers, is_shared_with_local };
     let on_subnet = announcers.causes.on_subnet(vip);
     let mut silent = Vec::new();
     for node in snapshot.nodes.values() {
@@ -79,6 +84,7 @@ struct ObstacleSearch<'a, 's> {
     service: &'a Service,
     eip: &'a Eip,
     announcers: &'a Announcers<'s>,
+    is_shared_with_local: bool,
 }
 
 impl ObstacleSearch<'_, '_> {
@@ -112,7 +118,8 @@ impl ObstacleSearch<'_, '_> {
             return Some(obstacle);
         }
         let report = self.snapshot.speakers.get(&node.name)?;
-        Some(bgp_obstacle(report, node, self.eip, others_advertise))
+        let unexplained = if self.is_shared_with_local { Obstacle::SharedWithLocal } else { Obstacle::NotYetAnnounced };
+        Some(bgp_obstacle(report, node, self.eip, others_advertise).unwrap_or(unexplained))
     }
 
     fn has_reported(&self, node: &Node, protocol: Protocol) -> bool {
@@ -135,25 +142,25 @@ fn endpoint_obstacle(snapshot: &Snapshot, node: &Node, service: &Service, family
         .then_some(Obstacle::NoLocalEndpoint)
 }
 
-fn bgp_obstacle(report: &SpeakerReport, node: &Node, eip: &Eip, others_advertise: bool) -> Obstacle {
+fn bgp_obstacle(report: &SpeakerReport, node: &Node, eip: &Eip, others_advertise: bool) -> Option<Obstacle> {
     if let Some(obstacle) = session_obstacle(report, eip) {
-        return obstacle;
+        return Some(obstacle);
     }
 
     if others_advertise {
         if let Some(cause) = node.drain {
-            return Obstacle::Draining(cause);
+            return Some(Obstacle::Draining(cause));
         }
         if node.cordoned || node.excluded || node.network_unavailable {
-            return Obstacle::OthersPreferred;
+            return Some(Obstacle::OthersPreferred);
         }
         if report.bgp.booting {
-            return Obstacle::NodeBooting;
+            return Some(Obstacle::NodeBooting);
         }
     }
 
     let listed = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
-    if report.bgp.advertised_count > listed { Obstacle::NotListed } else { Obstacle::NotYetAnnounced }
+    (report.bgp.advertised_count > listed).then_some(Obstacle::NotListed)
 }
 
 #[cfg(test)]

@@ -109,6 +109,20 @@ fn local_service_is_advertised_only_by_nodes_with_endpoints() {
 }
 
 #[test]
+fn only_a_local_service_on_the_same_address_explains_a_silent_node() {
+    for (address, policy, want) in [
+        ("10.0.0.1", TrafficPolicy::Local, "n2 SharedWithLocal"),
+        ("10.0.0.1", TrafficPolicy::Cluster, "n2 NotYetAnnounced"),
+        ("10.0.0.2", TrafficPolicy::Local, "n2 NotYetAnnounced"),
+    ] {
+        let mut site = site();
+        let other = service("n/t").holds(&[address]).with(|s| s.traffic_policy = policy);
+        site.services.insert(other.id.clone(), other.into());
+        assert_eq!(silent_nodes(&site), [want]);
+    }
+}
+
+#[test]
 fn only_peers_that_may_have_the_route_are_listed() {
     let mut site = site();
     edit_report(&mut site, "n1", |report| _ = report.bgp.established.insert("leaf7".to_owned(), [IpFamily::V4].into()));
