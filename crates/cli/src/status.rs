@@ -10,12 +10,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use ironlb_diagnose::{
-    Installation, ServiceState, conf_conditions, named, peer_conditions, peer_nodes, service_states,
+    Installation, ServiceState, conf_conditions, counted, named, peer_conditions, peer_nodes, service_states,
 };
 use ironlb_model::well_known::condition::{ACCEPTED, ESTABLISHED, READY};
 use ironlb_model::{
     BgpConf, BgpPeer, Condition, ConditionStatus, Controller, Eip, InterfaceName, LanReport, Leader, Missing, NodeName,
-    Part, PeerNodes, Reason, ServiceId, Severity, Snapshot, SpeakerReport,
+    Part, PeerNodes, Reason, ServiceId, Severity, Snapshot, SpeakerReport, is_same_lan,
 };
 use serde_json::Value;
 use tokio::time::Instant;
@@ -265,13 +265,15 @@ fn describe_speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
     let mut healthy: Vec<&SpeakerReport> = Vec::new();
     let mut without_speaker = 0;
     for (name, node, report) in by_node(snapshot, knows_nodes) {
-        let is_healthy =
-            node == NodeState::Ready && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
+        let unheard = report.and_then(|report| describe_unheard(snapshot, report));
+        let is_healthy = node == NodeState::Ready
+            && unheard.is_none()
+            && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
         match report {
             Some(report) if is_large && is_healthy && hears_most(report) => healthy.push(report),
             // A large cluster may run speakers only on its edge nodes.
             None if is_large => without_speaker += 1,
-            _ => table.row(if is_healthy { Tone::Plain } else { Tone::Warning }, node_row(name, node, report)),
+            _ => table.row(if is_healthy { Tone::Plain } else { Tone::Warning }, node_row(name, node, report, unheard)),
         }
     }
 
@@ -285,7 +287,25 @@ fn describe_speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
     lines
 }
 
-fn node_row(name: &NodeName, state: NodeState, report: Option<&SpeakerReport>) -> [String; 7] {
+/// The state of a ready speaker that most other nodes of its LANs do not hear. The report of a dead node stays ready
+/// until it expires. A majority is enough, because the last report of a second dead node still hears the first.
+fn describe_unheard(snapshot: &Snapshot, report: &SpeakerReport) -> Option<String> {
+    let node = &report.node;
+    let others = || snapshot.speakers.values().filter(|other| other.ready && other.node != *node);
+    let hears = |other: &SpeakerReport| {
+        other.lans.iter().any(|(on, lan)| {
+            let is_shared = report.lans.keys().any(|own| is_same_lan(report.prefixes_of(own), other.prefixes_of(on)));
+            (is_shared && !lan.may_miss(node)) || lan.unexpected.contains(node)
+        })
+    };
+    let missing = others().filter(|other| other.lans.values().any(|lan| lan.missing.contains(node)) && !hears(other));
+    let missing = missing.count();
+
+    let is_unheard = report.ready && missing > 0 && missing > others().filter(|other| hears(other)).count();
+    is_unheard.then(|| format!("ready, but not heard by {}", counted(missing, "node")))
+}
+
+fn node_row(name: &NodeName, state: NodeState, report: Option<&SpeakerReport>, unheard: Option<String>) -> [String; 7] {
     let [members, answers, advertises, conflicts] = match report {
         Some(report) if report.ready => [
             report.lans.iter().map(lan_members).collect::<Vec<_>>().join(", "),
@@ -298,7 +318,7 @@ fn node_row(name: &NodeName, state: NodeState, report: Option<&SpeakerReport>) -
     [
         name.to_string(),
         state.as_str().to_owned(),
-        speaker_state(report).to_owned(),
+        unheard.unwrap_or_else(|| speaker_state(report).to_owned()),
         members,
         answers,
         advertises,

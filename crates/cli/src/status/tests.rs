@@ -189,3 +189,27 @@ fn many_healthy_nodes_get_one_line() {
     let lines: Vec<String> = describe_speakers(&cluster, true).into_iter().map(|(_, line)| line).collect();
     insta::assert_snapshot!(lines.join("\n"));
 }
+
+#[test]
+fn ready_speaker_that_the_others_do_not_hear_is_marked() {
+    let rows: [(&[&[&str]], &[&str]); 4] = [
+        (&[&[], &[], &[]], &[]),
+        (&[&["n2"], &["n2"], &[]], &["n2"]),
+        // The last reports of two dead nodes still hear each other.
+        (&[&["n2", "n3"], &["n2", "n3"], &[], &[]], &["n2", "n3"]),
+        // One node receives nothing.
+        (&[&["n1", "n2"], &[], &[]], &[]),
+    ];
+    for (missing, want) in rows {
+        let mut cluster = Snapshot::default();
+        for (number, missing) in missing.iter().enumerate() {
+            let status = json!({"ready": true, "interfaces": lan(1, missing)});
+            with_node(&mut cluster, &format!("n{number}"), "True", Some(status));
+        }
+        let lines = describe_speakers(&cluster, true);
+        let marked = lines.iter().filter(|(_, line)| line.contains("ready, but not heard by 2 nodes"));
+        let marked: Vec<&str> = marked.filter_map(|(_, line)| line.split_whitespace().next()).collect();
+        assert_eq!(marked, want, "{lines:?}");
+        assert_eq!(lines.iter().filter(|(_, line)| line.contains("not heard")).count(), want.len(), "{lines:?}");
+    }
+}
