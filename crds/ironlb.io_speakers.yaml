@@ -232,7 +232,8 @@ spec:
                         lastErrorCode:
                           description: |-
                             The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `ConnectionClosed`, `Unreachable`, `Timeout`,
-                            `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired`, `PrefixLimit`, `OtherSession` or `Other`.
+                            `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired`, `PrefixLimit`, `OtherSession` or
+                            `Other`.
                           type: string
                         lastErrorTime:
                           description: The time of `lastError`.

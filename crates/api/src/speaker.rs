@@ -405,7 +405,8 @@ pub struct SpeakerSession {
     /// Why the session last went down or does not come up, including any NOTIFICATION that was sent or received.
     pub last_error: Option<String>,
     /// The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `ConnectionClosed`, `Unreachable`, `Timeout`,
-    /// `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired`, `PrefixLimit`, `OtherSession` or `Other`.
+    /// `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired`, `PrefixLimit`, `OtherSession` or
+    /// `Other`.
     pub last_error_code: Option<String>,
     /// The time of `lastError`.
     pub last_error_time: Option<Time>,

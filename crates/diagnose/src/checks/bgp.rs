@@ -10,8 +10,8 @@ use crate::finding::{Findings, Installation, SessionDetails};
 /// `datacenter`.
 const SHORT_HOLD_SECONDS: u64 = 9;
 
-const OTHER_RACK: &str = "The router is not in a subnet of the node. If the router is that of another rack, correct the \
-    node's labels or `spec.nodeSelector` of the BgpPeer.";
+const OTHER_RACK: &str = "The router is not in a subnet of the node. If the router is that of another rack, correct \
+    the node's labels or `spec.nodeSelector` of the BgpPeer.";
 
 const MULTIHOP: &str = "Check `spec.conf.neighborAddress`. If it is right, set `spec.ebgpMultihop` in the BgpPeer, and \
     multihop on the router.";
