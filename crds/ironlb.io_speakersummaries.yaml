@@ -139,6 +139,14 @@ spec:
                         type: string
                       maxItems: 2
                       type: array
+                    keptFamilies:
+                      description: >-
+                        The families whose routes the router keeps while the speaker restarts. Without
+                        `families`, it does so now.
+                      items:
+                        type: string
+                      maxItems: 2
+                      type: array
                     peer:
                       description: The name of the BgpPeer.
                       type: string

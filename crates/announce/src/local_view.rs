@@ -103,6 +103,8 @@ pub struct LocalView {
     pub receives_forwarded: bool,
     /// The established BGP sessions, by the name of the BgpPeer.
     pub established: BTreeMap<String, Established>,
+    /// The BgpPeers whose session an edit has ended, while the router keeps the routes.
+    pub reconnecting: BTreeSet<String>,
     /// The aggregates without a discard route in the kernel. The node sends packets for their unused addresses back to
     /// a router.
     pub looping: BTreeSet<Prefix>,
@@ -138,6 +140,7 @@ impl LocalView {
             is_returning: false,
             receives_forwarded: false,
             established: BTreeMap::new(),
+            reconnecting: BTreeSet::new(),
             looping: BTreeSet::new(),
             proxy_answers: BTreeMap::new(),
             answered_by_others: BTreeSet::new(),

@@ -49,6 +49,8 @@ pub struct SessionStatus {
     /// How the last established session ended. Failed attempts do not change it.
     pub last_end: Option<Down>,
     pub last_end_at: Option<Timestamp>,
+    /// True after an edit has ended the session as a graceful restart does, until the next session is up.
+    pub is_reconnecting: bool,
     /// Why the session has no connection.
     pub trouble: Option<String>,
     pub trouble_kind: SessionError,
@@ -82,6 +84,7 @@ impl SessionStatus {
             last_down_at: None,
             last_end: None,
             last_end_at: None,
+            is_reconnecting: false,
             trouble: None,
             trouble_kind: SessionError::Other,
             counters: Counters::default(),

@@ -21,6 +21,7 @@ pub struct LocalFacts {
     pub gateways: BTreeSet<IpAddr>,
     pub default_next_hops: BTreeSet<DefaultGateway>,
     pub established: BTreeMap<String, Established>,
+    pub reconnecting: BTreeSet<String>,
     pub looping: BTreeSet<Prefix>,
     pub proxy_answers: BTreeMap<ProxyProbe, ProxyAnswer>,
     pub kube_proxy: Option<bool>,

@@ -191,6 +191,7 @@ impl Worker {
             gateways: self.routes.gateways().clone(),
             default_next_hops: self.routes.default_next_hops().clone(),
             established: context.bgp.established(),
+            reconnecting: context.bgp.reconnecting(),
             looping: self.aggregates.looping().clone(),
             proxy_answers: context.kube_proxy.answers(),
             kube_proxy: context.kube_proxy.works(),

@@ -1,4 +1,4 @@
-//! Which nodes have no session because their speakers restart, while routers keep their routes (RFC 4724).
+//! Which nodes have no session because of a restart or an edit, while routers keep their routes (RFC 4724).
 //!
 //! Such a node still gets the traffic of a shared vip. If it did not count, other nodes would advertise the vip although
 //! they lack the pod of one Service.
@@ -14,8 +14,10 @@ use crate::{BgpPlan, LocalView, Snapshot};
 /// The restarts that one speaker has seen.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Restarts {
-    /// The sessions of the last speaker of this node that this one has not established yet, and when it began.
-    inherited: (Sessions, Timestamp),
+    /// What the last report of this node says in [`BgpSummary::kept`](ironlb_model::BgpSummary::kept).
+    reported: Sessions,
+    /// The sessions of this node that restart, and since when: those of its last speaker, or those that an edit has ended.
+    own: (Sessions, Timestamp),
     /// When this speaker first saw the restart of each node. A report has no time, because clocks differ.
     since: BTreeMap<NodeName, Timestamp>,
     /// The sessions whose restart time has not passed. No entry is empty.
@@ -28,12 +30,7 @@ impl Restarts {
     /// See [`Memory::follows_another`](crate::Memory::follows_another).
     pub(crate) fn update(&mut self, snapshot: &Snapshot, view: &LocalView, follows_another: bool, now: Timestamp) {
         self.due = None;
-        if follows_another && let Some(last) = snapshot.speakers.get(&view.node).filter(|last| last.ready) {
-            self.inherited = (last.bgp.kept.clone(), now);
-        }
-        let (mut inherited, started) = std::mem::take(&mut self.inherited);
-        inherited.retain(|peer, _| !view.established.contains_key(peer));
-        self.inherited = (self.within_restart_time(inherited, started, snapshot, now), started);
+        self.update_own(snapshot, view, follows_another, now);
 
         let before = std::mem::take(&mut self.since);
         self.nodes.clear();
@@ -56,6 +53,21 @@ impl Restarts {
         }
     }
 
+    fn update_own(&mut self, snapshot: &Snapshot, view: &LocalView, follows_another: bool, now: Timestamp) {
+        let (mut own, mut since) = std::mem::take(&mut self.own);
+        if follows_another && let Some(last) = snapshot.speakers.get(&view.node).filter(|last| last.ready) {
+            (own, since) = (last.bgp.kept.clone(), now);
+        }
+        for (peer, families) in self.reported.iter().filter(|(peer, _)| view.reconnecting.contains(*peer)) {
+            if own.is_empty() {
+                since = now;
+            }
+            own.insert(peer.clone(), families.clone());
+        }
+        own.retain(|peer, _| !view.established.contains_key(peer));
+        self.own = (self.within_restart_time(own, since, snapshot, now), since);
+    }
+
     /// Drops the sessions whose restart time has passed, and notes when that of the others will.
     fn within_restart_time(
         &mut self,
@@ -73,18 +85,19 @@ impl Restarts {
     }
 
     /// The value of [`BgpSummary::kept`](ironlb_model::BgpSummary::kept) for this node.
-    pub(crate) fn kept_by_routers(&self, plan: &BgpPlan, view: &LocalView) -> Sessions {
+    pub(crate) fn kept_by_routers(&mut self, plan: &BgpPlan, view: &LocalView) -> Sessions {
         let mut kept = Sessions::new();
         for (peer, session) in &plan.sessions {
             let mut families = match view.established.get(peer) {
                 Some(established) if established.keeps_routes => established.families.clone(),
-                _ => self.inherited.0.get(peer).cloned().unwrap_or_default(),
+                _ => self.own.0.get(peer).cloned().unwrap_or_default(),
             };
             families.retain(|family| session.families.get(family).is_some_and(|settings| !settings.without_restart));
             if !families.is_empty() {
                 kept.insert(peer.clone(), families);
             }
         }
+        self.reported.clone_from(&kept);
         kept
     }
 }

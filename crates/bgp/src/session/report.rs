@@ -103,6 +103,7 @@ impl Report {
 
         self.status.negotiated = Some(Arc::clone(negotiated));
         self.status.established_at = at;
+        self.status.is_reconnecting = false;
         self.status.trouble = None;
         self.logged = None;
         self.is_urgent = true;
@@ -138,6 +139,7 @@ impl Report {
         if down.was_up {
             self.status.negotiated = None;
             self.status.established_at = None;
+            self.status.is_reconnecting = down.reason == DownReason::Reconfigured && down.sent.is_none();
         }
         self.is_urgent = true;
     }

@@ -44,6 +44,7 @@ impl Speaker {
             used: self.lans.values().flat_map(Lan::used).collect(),
             wrong_answers: wrong_answers.map(|(vip, hosts)| (*vip, hosts.clone())).collect(),
             established,
+            reconnecting: self.facts.reconnecting.clone(),
             looping,
             proxy_answers,
             answered_by_others: self.memory.waiting_for_kube_proxy().filter(is_answered_by_other).collect(),

@@ -55,6 +55,11 @@ impl BgpSessions {
         up.filter_map(|(name, status)| Some((name.clone(), established(status)?))).collect()
     }
 
+    /// See [`LocalView::reconnecting`](ironlb_announce::LocalView::reconnecting).
+    pub(crate) fn reconnecting(&self) -> BTreeSet<String> {
+        self.seen.sessions.iter().filter(|(_, status)| status.is_reconnecting).map(|(name, _)| name.clone()).collect()
+    }
+
     /// Returns when the status of a session changed. Cancel-safe.
     pub(crate) async fn changed(&mut self) {
         loop {

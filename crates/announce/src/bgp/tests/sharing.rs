@@ -46,3 +46,24 @@ fn a_node_waits_for_kube_proxy_for_each_service_unless_it_advertises_already() {
         assert_eq!(end_of_wait(&site(&[0, 1]), view(0, 2), &mut memory, Some(ProxyAnswer::NotYet)), seconds);
     }
 }
+
+#[test]
+fn a_session_that_an_edit_has_ended_counts_for_the_restart_time() {
+    let mut site = bgp_site(1, 1);
+    let restart = ironlb_model::GracefulRestart {
+        restart_time: Duration::from_secs(30),
+        helper_only: false,
+        notification: false,
+    };
+    site.bgp_confs
+        .insert("default".to_owned(), conf(LocalBgpConfig { graceful_restart: Some(restart), ..local_config() }));
+    for (reconnecting, expected) in [(&["leaf1"][..], [true, true, false, false]), (&[], [false; 4])] {
+        let mut memory = Memory::default();
+        decide_for(&site, &view(0, 1), &mut memory, at(0));
+        let reconnecting = reconnecting.iter().map(ToString::to_string).collect();
+        let down = LocalView { established: BTreeMap::new(), reconnecting, ..view(0, 1) };
+        let is_kept =
+            [100, 129, 130, 131].map(|now| !decide_for(&site, &down, &mut memory, at(now)).report.bgp.kept.is_empty());
+        assert_eq!(is_kept, expected);
+    }
+}
