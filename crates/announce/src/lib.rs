@@ -68,7 +68,8 @@ pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
 pub use rules::{
-    ConnectionDraining, DeadNodes, LostNodes, NodeProbes, ObservedPods, PathChecks, ProxyMode, RuleInputs, RulePlan,
+    ChosenPods, ConnectionDraining, DeadNodes, LostNodes, NodeProbes, ObservedPods, PathChecks, ProxyMode, RuleInputs,
+    RulePlan,
 };
 pub use step::{Step, step};
 

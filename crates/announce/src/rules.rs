@@ -2,6 +2,7 @@
 //!
 //! The rules cover all vips, also those of other nodes. So they are in place before a vip moves or a route changes.
 
+mod chosen_pods;
 mod dead_nodes;
 mod observed_pods;
 mod paths;
@@ -17,6 +18,7 @@ use ironlb_model::{
     Replies, RoutingNumbers, Rules, SpeakerReport, Timestamp, TrafficPolicy, is_link_local, is_subnet,
 };
 
+pub use self::chosen_pods::ChosenPods;
 pub use self::dead_nodes::{DeadNodes, LostNodes};
 pub use self::observed_pods::ObservedPods;
 pub use self::paths::PathChecks;
@@ -120,6 +122,7 @@ impl RuleInputs<'_> {
                 rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
                 replies: self.replies(family),
                 pod_failover: None,
+                removed_pods: Vec::new(),
                 vips: addresses,
             };
             plan.rules.insert(family, rules);

@@ -246,13 +246,12 @@ impl Stores {
         self.contact.out_of_date_since(now())
     }
 
-    /// Like [`Stores::out_of_date_since`], but not before the last change of a Service or an EndpointSlice. So
-    /// kube-proxy knows more than these stores if it has got a later change.
+    /// Like [`Stores::out_of_date_since`], but not before the last change of an EndpointSlice. So kube-proxy knows
+    /// more than these stores if it has got a later change. Other kinds do not count, because their watches may still work.
     #[must_use]
     pub fn last_contact(&self) -> Option<Timestamp> {
-        let of_services = self.services.with_freshness(|watch| watch.event_at);
-        let of_endpoints = self.endpoints.with_freshness(|watch| watch.event_at);
-        Some(freshness::last_contact(self.out_of_date_since()?, of_services.max(of_endpoints)))
+        let event_at = self.endpoints.with_freshness(|watch| watch.event_at);
+        Some(freshness::last_contact(self.out_of_date_since()?, event_at))
     }
 
     /// How often etcd was seen to be restored from a backup. Versions from before a restore cannot be compared with

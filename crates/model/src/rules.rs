@@ -29,6 +29,8 @@ pub struct Rules {
     pub replies: Option<Replies>,
     /// `None` unless a Service has a pod on a node that is dead, or has just returned.
     pub pod_failover: Option<PodFailover>,
+    /// The pods that pod failover has recently chosen for a UDP port of a vip, and that may be gone.
+    pub removed_pods: Vec<(IpAddr, Port, SocketAddr)>,
 }
 
 /// The ports for which this node chooses the pod instead of kube-proxy (`docs/design/pod-failover.md`).

@@ -6,7 +6,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
-use ironlb_model::{IpFamily, Outage, PodFailover, Port, Transport};
+use ironlb_model::{FailoverPort, IpFamily, Outage, Port, Transport};
 use netlink_packet_core::{DefaultNla, NLM_F_ACK, NLM_F_DUMP, NetlinkPayload, Nla as _};
 use netlink_packet_netfilter::conntrack::{
     ConntrackAttribute as Attribute, ConntrackMessage, ConntrackMessageType, IPTuple, ProtoTuple, Protocol, Status,
@@ -80,11 +80,12 @@ impl Scope {
 }
 
 impl DeadFlows {
-    /// The flows to the dead pods of these ports.
+    /// The flows to the dead pods of these ports, and those that got a [removed pod](ironlb_model::Rules::removed_pods).
     #[must_use]
-    pub fn new(family: IpFamily, failover: &PodFailover) -> Self {
-        let mut scopes = BTreeMap::new();
-        for one in &failover.ports {
+    pub fn new(family: IpFamily, ports: &[FailoverPort], removed: &[(IpAddr, Port, SocketAddr)]) -> Self {
+        // A flow with a reply has a pod that still runs, or that kube-proxy has yet to remove.
+        let mut scopes: BTreeMap<_, _> = removed.iter().map(|pod| (*pod, Scope::Unanswered)).collect();
+        for one in ports {
             for (pod, outage) in &one.dead {
                 if let Some(scope) = Scope::of(one.port, *outage, one.has_moved) {
                     scopes.insert((one.vip, one.port, *pod), scope);

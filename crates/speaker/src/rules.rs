@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{
-    ConnectionDraining, DeadNodes, GatewayProblem, NodeProbes, ObservedPods, ProxyMode, RuleInputs, RulePlan,
+    ChosenPods, ConnectionDraining, DeadNodes, GatewayProblem, NodeProbes, ObservedPods, ProxyMode, RuleInputs,
+    RulePlan,
 };
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
@@ -154,6 +155,7 @@ struct RulesLoop {
     lans: Lans,
     dead_nodes: DeadNodes,
     observed_pods: ObservedPods,
+    chosen_pods: ChosenPods,
     node_probes: NodeProbes,
     nodes_to_probe: BTreeSet<(InterfaceName, IpAddr)>,
     check_at: Timestamp,
@@ -183,6 +185,7 @@ impl RulesLoop {
             lans,
             dead_nodes: DeadNodes::default(),
             observed_pods: ObservedPods::default(),
+            chosen_pods: ChosenPods::default(),
             node_probes: NodeProbes::default(),
             nodes_to_probe: BTreeSet::new(),
             check_at: Timestamp::ZERO,
@@ -349,6 +352,7 @@ impl RulesLoop {
         let mut plan = inputs.plan();
         plan.add_pod_failover(&inputs, &self.dead_nodes);
         self.observed_pods.spare_others(&mut plan.rules, clock::now());
+        self.chosen_pods.add_removed(&inputs, &mut plan.rules, clock::now());
         self.routing.load(&plan).await;
         self.tables.load(&mut plan.rules);
         let loaded = plan.rules.iter().filter(|(family, _)| self.tables.has(**family, Feature::Pods));

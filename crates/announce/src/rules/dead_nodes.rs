@@ -56,7 +56,7 @@ const TRUSTED_FOR: Duration = Duration::from_secs(20);
 
 /// For which nodes the objects of this speaker are good enough to replace the choice of kube-proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Trust {
+pub(super) enum Trust {
     AllNodes,
     /// kube-proxy may know more, so pod failover starts for no further node.
     AvoidedNodes,
@@ -65,7 +65,7 @@ enum Trust {
 }
 
 impl Trust {
-    fn of(inputs: &RuleInputs<'_>, now: Timestamp) -> Self {
+    pub(super) fn of(inputs: &RuleInputs<'_>, now: Timestamp) -> Self {
         let Some(last_contact) = inputs.last_contact.filter(|at| now.since(*at) >= TRUSTED_FOR) else {
             return Self::AllNodes;
         };

@@ -24,8 +24,8 @@ pub(super) type PodsOnNode<'a> = BTreeMap<&'a ServiceId, Vec<PodAddress>>;
 /// A Service on one vip for which kube-proxy chooses at random among all ready pods.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Candidate<'a> {
-    vip: IpAddr,
-    service: &'a Service,
+    pub(super) vip: IpAddr,
+    pub(super) service: &'a Service,
     endpoints: &'a Endpoints,
     /// The most elements that its ports can need.
     size: usize,
@@ -117,6 +117,16 @@ impl<'a> Candidate<'a> {
         (1..=MAX_PODS).contains(&pods).then(|| Self { vip, service, endpoints, size: pods * service.ports.len() })
     }
 
+    /// The pods of a port in any state, each with the address and port to which a connection goes.
+    pub(super) fn targets(&self, port: Port) -> impl Iterator<Item = (SocketAddr, &'a PodAddress)> {
+        let name = self.service.port_name(port);
+        let slices = self.endpoints.targets().iter();
+        let slices = slices.filter_map(move |slice| Some((slice, slice.target_port(name, port.transport)?)));
+        let all = slices
+            .flat_map(|(slice, number)| slice.pods.iter().map(move |pod| (SocketAddr::new(pod.address, number), pod)));
+        all.filter(|(target, _)| target.is_ipv4() == self.vip.is_ipv4())
+    }
+
     fn ports(&self, outages: &ServiceOutages<'_>, has_moved: bool) -> Vec<FailoverPort> {
         let ports = self.service.ports.iter().filter(|port| port.transport != Transport::Sctp);
         ports.filter_map(|port| self.pods_of(*port, outages, has_moved)).collect()
@@ -125,18 +135,14 @@ impl<'a> Candidate<'a> {
     /// `None` if this port needs no rule, or has no living pod.
     fn pods_of(&self, port: Port, outages: &ServiceOutages<'_>, has_moved: bool) -> Option<FailoverPort> {
         let (mut living, mut returned, mut dead) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
-        for slice in self.endpoints.targets() {
-            let Some(number) = slice.target_port(self.service.port_name(port), port.transport) else { continue };
-            for pod in slice.pods.iter().filter(|pod| pod.address.is_ipv4() == self.vip.is_ipv4()) {
-                let target = SocketAddr::new(pod.address, number);
-                if let Some(outage) = pod.node.as_ref().and_then(|node| outages.dead.get(node)) {
-                    // A pod that is not ready can still have open connections.
-                    dead.insert(target, *outage);
-                } else if pod.ready && pod.node.as_ref().is_some_and(|node| outages.avoided.contains_key(node)) {
-                    returned.insert(target);
-                } else if pod.ready {
-                    living.insert(target);
-                }
+        for (target, pod) in self.targets(port) {
+            if let Some(outage) = pod.node.as_ref().and_then(|node| outages.dead.get(node)) {
+                // A pod that is not ready can still have open connections.
+                dead.insert(target, *outage);
+            } else if pod.ready && pod.node.as_ref().is_some_and(|node| outages.avoided.contains_key(node)) {
+                returned.insert(target);
+            } else if pod.ready {
+                living.insert(target);
             }
         }
 

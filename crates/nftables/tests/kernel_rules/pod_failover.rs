@@ -89,7 +89,7 @@ fn only_the_tcp_entries_without_a_reply_are_deleted() {
             .sh("nft 'table inet dead { chain syns { type filter hook input priority 0; tcp flags == syn drop; }; }'");
         assert!(site.connect(site.vip(), 80, Duration::from_millis(500)).is_err());
 
-        let flows = DeadFlows::new(site.family, &failover(site.failover_port(1)));
+        let flows = DeadFlows::new(site.family, &[site.failover_port(1)], &[]);
         assert_eq!(site.node(1).run(|| flows.delete()).unwrap(), 1);
         let left = site.node(1).sh(&format!("conntrack -L -p tcp --dst {}", site.vip()));
         assert!(left.lines().count() == 1 && left.contains("ESTABLISHED"), "{left}");
@@ -125,10 +125,17 @@ fn a_short_outage_moves_answered_udp_flows_only_on_port_53() {
             (&other, &other_flows, Outage::Short, true, [false, true, true]),
             (&other, &other_flows, Outage::Long, false, [false, false, false]),
         ] {
-            let dead = DeadFlows::new(site.family, &failover(FailoverPort { has_moved, ..pod.dead_port(outage) }));
+            let dead = DeadFlows::new(site.family, &[FailoverPort { has_moved, ..pod.dead_port(outage) }], &[]);
             site.node(1).run(|| dead.delete()).unwrap();
             assert_eq!(flows.each_ref().map(has_entry), expected, "{} {outage:?} {has_moved}", pod.address);
         }
+
+        let [one_way, query, _] = &other_flows;
+        other.exchange(one_way, false);
+        other.exchange(query, true);
+        let removed = (site.vip(), other.dead_port(Outage::Short).port, other.address);
+        site.node(1).run(|| DeadFlows::new(site.family, &[], &[removed]).delete()).unwrap();
+        assert_eq!([one_way, query].map(has_entry), [false, true], "a removed pod");
     }
 }
 
@@ -161,8 +168,8 @@ fn a_pod_that_replies_keeps_its_connections_and_flows() {
 
         let table = table.update(Feature::Pods.table(site.family, &rules(&long)).unwrap()).unwrap();
         assert_eq!([echo(&busy), echo(&idle)], [Ok(()); 2]);
-        let all = DeadFlows::new(site.family, &long);
-        let without_reply = DeadFlows::new(site.family, &PodFailover { ports: long.ports[2..].into(), ..long });
+        let all = DeadFlows::new(site.family, &long.ports, &[]);
+        let without_reply = DeadFlows::new(site.family, &long.ports[2..], &[]);
         assert_eq!(all.without_replying_pods(&table).unwrap(), without_reply);
 
         crate::wait_until("the replies are too old", || all.without_replying_pods(&table).unwrap() == all);

@@ -82,18 +82,20 @@ impl Tables {
         let mut before = std::mem::take(&mut self.deleted);
         let mut has_tried = false;
         for (family, rules) in rules {
-            let Some(failover) = &rules.pod_failover else { continue };
-            let Some(Ok(table)) = self.all.get(&(Feature::Pods, *family)) else { continue };
-
-            let all = DeadFlows::new(*family, failover);
-            let Some(flows) = log_failure(all.without_replying_pods(table)) else {
+            let table = self.all.get(&(Feature::Pods, *family)).and_then(|table| table.as_ref().ok());
+            // Without the table, kube-proxy would choose a dead pod again.
+            let ports = table.and(rules.pod_failover.as_ref()).map(|failover| failover.ports.as_slice());
+            let all = DeadFlows::new(*family, ports.unwrap_or_default(), &rules.removed_pods);
+            let flows = table.map_or_else(|| Ok(all.clone()), |table| all.without_replying_pods(table));
+            let Some(flows) = log_failure(flows) else {
                 self.is_deletion_pending = true;
                 continue;
             };
             // A pod that replies now may stop.
             self.is_deletion_pending |= flows != all;
 
-            let is_done = before.remove(family).is_some_and(|deleted| deleted.includes(&flows));
+            let deleted = before.remove(family).unwrap_or_else(|| DeadFlows::new(*family, &[], &[]));
+            let is_done = deleted.includes(&flows);
             let must_try = !is_done && self.deletions_left > 0;
             has_tried |= must_try;
             if is_done || (must_try && delete(&flows)) {
@@ -221,7 +223,7 @@ impl Tables {
 fn delete(flows: &DeadFlows) -> bool {
     let deleted = log_failure(flows.delete());
     if let Some(count @ 1..) = deleted {
-        info!(count, "deleted the conntrack entries of flows to the pods of a dead node");
+        info!(count, "deleted the conntrack entries of flows to dead or removed pods");
     }
     deleted.is_some()
 }

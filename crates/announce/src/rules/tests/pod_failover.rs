@@ -38,6 +38,9 @@ struct Failure {
     dead: DeadNodes,
     /// The nodes whose pods got no new connections in the last rules.
     avoided: BTreeMap<NodeName, Outage>,
+    chosen: ChosenPods,
+    /// The removed pods in the last rules.
+    removed: Vec<SocketAddr>,
     now: Timestamp,
     /// The hosts that answer probes.
     answering: BTreeSet<IpAddr>,
@@ -56,6 +59,8 @@ impl Failure {
             masquerade_mark: Some(0x4000),
             dead: DeadNodes::default(),
             avoided: BTreeMap::new(),
+            chosen: ChosenPods::default(),
+            removed: Vec::new(),
             now: Timestamp::ZERO,
             answering: BTreeSet::new(),
             hellos_arrive: true,
@@ -91,6 +96,8 @@ impl Failure {
         self.dead.update(&inputs, self.now);
         let mut plan = inputs.plan();
         plan.add_pod_failover(&inputs, &self.dead);
+        self.chosen.add_removed(&inputs, &mut plan.rules, self.now);
+        self.removed = plan.rules.values().flat_map(|rules| &rules.removed_pods).map(|(.., pod)| *pod).collect();
         self.avoided = plan.avoided.remove(&IpFamily::V4).unwrap_or_default();
         plan.rules.remove(&IpFamily::V4).and_then(|rules| rules.pod_failover).map(|all| all.ports).unwrap_or_default()
     }
@@ -201,6 +208,44 @@ fn a_stale_speaker_does_not_override_a_kube_proxy_that_knows_more() {
             !failure.ports().is_empty()
         });
         assert_eq!(is_avoided, expected, "{name}");
+    }
+}
+
+#[test]
+fn no_udp_flow_stays_with_a_pod_that_the_speaker_has_chosen_after_its_removal() {
+    fn remove_pod(failure: &mut Failure) {
+        failure.put_slices("default", "s0", vec![slice([0, 2], &[("", Transport::Udp, 8080)])]);
+    }
+    fn return_node(failure: &mut Failure) {
+        failure.lost.clear();
+        failure.after(1000);
+    }
+    fn lose_api_server(failure: &mut Failure) {
+        failure.last_contact = Some(failure.now);
+        return_node(failure);
+        failure.after(60_000);
+    }
+    type Row = (&'static str, &'static [fn(&mut Failure)], &'static [u32]);
+    let rows: [Row; 6] = [
+        ("the node returns", &[return_node], &[]),
+        ("a pod is removed", &[remove_pod], &[1]),
+        ("the speaker learns that after the end", &[return_node, remove_pod], &[1]),
+        ("a removal long after the end", &[return_node, |failure| _ = failure.after(10_000), remove_pod], &[]),
+        (
+            "it learns that with the API server",
+            &[lose_api_server, |failure| failure.last_contact = None, remove_pod],
+            &[1],
+        ),
+        ("kube-proxy knows more", &[lose_api_server, |failure| failure.proxy_changed_at = Some(failure.now)], &[0, 1]),
+    ];
+    for (name, steps, removed) in rows {
+        let mut failure = Failure::new(3);
+        failure.edit(|service| service.ports = [Port { transport: Transport::Udp, number: 80 }].into());
+        failure.put_slices("default", "s0", vec![slice(0..3, &[("", Transport::Udp, 8080)])]);
+        failure.after(1000);
+        steps.iter().for_each(|step| step(&mut failure));
+        failure.ports();
+        assert_eq!(failure.removed, removed.iter().map(|node| pod(*node, 8080)).collect::<Vec<_>>(), "{name}");
     }
 }
 
