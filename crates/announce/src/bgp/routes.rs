@@ -44,6 +44,9 @@ impl Lowering {
     }
 }
 
+/// What the attributes of a route follow from. The number is its weight.
+type AttributeKey = (*const Eip, Option<Lowering>, Option<u32>, NextHop);
+
 /// Makes the routes of one session.
 pub(super) struct Export<'a> {
     session: &'a SessionSpec,
@@ -51,7 +54,7 @@ pub(super) struct Export<'a> {
     policy: Option<&'a Policy>,
     addresses: policy::SessionAddresses,
     /// The attributes made so far, because 1,000 vips of one Eip share them.
-    attributes: BTreeMap<(*const Eip, Option<Lowering>, Option<u32>, NextHop), Arc<RouteAttributes>>,
+    attributes: BTreeMap<AttributeKey, Arc<RouteAttributes>>,
 }
 
 impl<'a> Export<'a> {

@@ -83,7 +83,7 @@ enum Event {
 /// What a process handles when it runs.
 #[derive(Debug, Clone)]
 enum Message {
-    Input(Input<'static>),
+    Input(Box<Input<'static>>),
     Timer,
     Hello(Lan, Vec<u8>),
     Host(Lan, IpAddr, MacAddr),
@@ -508,7 +508,7 @@ impl Cluster {
             process.machine.handle_timeout(at);
         }
         match message {
-            Message::Input(input) => self.input(pid, input),
+            Message::Input(input) => self.input(pid, *input),
             Message::Timer if process.timer.take_if(|at| *at <= now).is_some() => {
                 process.machine.handle_timeout(now);
                 self.apply_outputs(pid);
@@ -680,7 +680,7 @@ impl Cluster {
             snapshot_at: self.now,
             has_snapshot: kept_snapshot.is_some(),
         });
-        let kept = kept_snapshot.map(|kept| Message::Input(Input::KeptSnapshot(kept)));
+        let kept = kept_snapshot.map(|kept| Message::Input(Input::KeptSnapshot(kept).into()));
         let keys = Message::Keys(self.node(node).kept.1.clone());
         [Message::Interfaces, Message::Facts, keys]
             .into_iter()
@@ -713,7 +713,7 @@ impl Cluster {
         if let (Some(true), Some((holder, asker @ None))) = (taking, &mut self.node_mut(node).lock) {
             let holder = *holder;
             *asker = Some(pid);
-            self.tell(holder, 0, Message::Input(Input::LockAsked));
+            self.tell(holder, 0, Message::Input(Input::LockAsked.into()));
         }
     }
 

@@ -252,7 +252,7 @@ impl Cluster {
             if self.bug == Bug::LeavesAtOnce {
                 self.end(pid);
             }
-            self.deliver(pid, Message::Input(Input::Terminate));
+            self.deliver(pid, Message::Input(Input::Terminate.into()));
         }
     }
 }

@@ -78,7 +78,7 @@ impl Cluster {
         }
         self.lose_session(pid);
         let millis = if had_session { self.random.between(1, if is_connected { 1000 } else { 20_000 }) } else { 0 };
-        self.tell(pid, millis, Message::Input(Input::BgpClosed));
+        self.tell(pid, millis, Message::Input(Input::BgpClosed.into()));
     }
 
     fn lose_session(&mut self, pid: Pid) {
