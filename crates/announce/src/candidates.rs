@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeKey, NodeName, SpeakerSummary, Timestamp,
+    Carrier, Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeKey, NodeName, SpeakerSummary, Timestamp,
 };
 
 use crate::bgp::{Sessions, carries};
@@ -141,7 +141,7 @@ impl<'a> Candidates<'a> {
         Self::of(&view.candidates, snapshot, view, memory, now)
     }
 
-    /// The candidates for BGP. A node whose speaker restarts may send no hellos, and still has its routes.
+    /// The candidates for BGP. A node whose speaker restarts may be missing in the hellos for a moment, and still has its routes.
     pub(crate) fn with_restarting(
         snapshot: &'a Snapshot,
         view: &'a LocalView,
@@ -205,6 +205,18 @@ impl<'a> Candidates<'a> {
             }
         }
         tiers.into_values().collect()
+    }
+
+    /// True if the node is not drained, and has a network and a carrier.
+    pub(crate) fn is_working(&self, n: usize) -> bool {
+        let has_carrier = self.nodes.get(n).is_some_and(|one| self.faults.carrier(one.name) == Carrier::Up);
+        has_carrier && self.not_drained.contains(n) && self.connected.contains(n)
+    }
+
+    /// True if `other` leaves its routes to `one`: that node works, and `other` is drained or has a worse preference.
+    pub(crate) fn is_better(&self, one: usize, other: usize) -> bool {
+        let preference = |n: usize| self.nodes.get(n).map(|candidate| candidate.preference);
+        self.is_working(one) && (!self.not_drained.contains(other) || preference(one) < preference(other))
     }
 
     pub(crate) fn index_of(&self, node: &NodeName) -> Option<usize> {

@@ -295,7 +295,8 @@ impl fmt::Display for WithholdCause {
                 write!(
                     f,
                     "externalTrafficPolicy is Local, and a node without a ready pod of this Service announces the \
-                     address for {others}; use pod affinity to run the pods of these Services on the same nodes"
+                     address for {others}; use pod affinity to run the pods of these Services on the same nodes, \
+                     and check that these nodes are not drained and have a good link"
                 )
             }
         }

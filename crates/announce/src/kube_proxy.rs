@@ -9,13 +9,14 @@
 //! Kubernetes). So this node announces a vip only after kube-proxy has answered 200 for each of its Services. If this
 //! node already announces the vip, it does not wait.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Node, NodeName, Timestamp, TrafficPolicy};
+use ironlb_model::{IpFamily, Node, Timestamp, TrafficPolicy};
 
-use crate::bgp::carries;
+use crate::candidates::Candidates;
 use crate::judge::selects;
 use crate::memory::Proxied;
 use crate::vips::{Served, Vip};
@@ -43,19 +44,30 @@ pub(crate) fn update_waits(
     let mut probes = BTreeSet::new();
     let Some(node) = snapshot.nodes.get(&view.node) else { return probes };
 
+    // Few decisions have a wait.
+    let candidates = LazyCell::new(|| Candidates::with_restarting(snapshot, view, memory, now));
     for vip in vips {
-        for address in vip.served.iter().filter_map(|served| health_check_address(node, *served, vip.address)) {
-            // A vip that is announced already, perhaps by the previous speaker, does not wait.
+        // A vip that is announced already, perhaps by the previous speaker, does not wait.
+        let state_of = |address: SocketAddr| {
             let is_announced = memory.advertised.contains(&vip.address) || memory.answering.contains_key(&vip.address);
             let initial = if is_announced || follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
-            let mut state = before.get(&(vip.address, address.port())).copied().unwrap_or(initial);
+            before.get(&(vip.address, address.port())).copied().unwrap_or(initial)
+        };
+        let is_served_here = |served: &Served<'_>| match health_check_address(node, *served, vip.address) {
+            Some(address) => state_of(address) == Proxied::Served,
+            None => served.0.traffic_policy == TrafficPolicy::Cluster,
+        };
 
+        for address in vip.served.iter().filter_map(|served| health_check_address(node, *served, vip.address)) {
+            let mut state = state_of(address);
             if let Proxied::WaitsSince(since) = state {
                 let probe = ProxyProbe { address, since };
-                let limit = match view.proxy_answers.get(&probe) {
-                    Some(ProxyAnswer::Serves) => Duration::ZERO,
-                    Some(ProxyAnswer::NotYet) if is_served_elsewhere(vip, snapshot, view) => LONGEST_WAIT,
-                    Some(ProxyAnswer::NotYet) | None => KUBE_PROXY_WAIT,
+                let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, &candidates, view)) {
+                    (Some(ProxyAnswer::Serves), _) => Duration::ZERO,
+                    (Some(ProxyAnswer::NotYet), OtherNodes::Serve) => LONGEST_WAIT,
+                    // The other Services of the vip would have no route during the wait.
+                    (_, OtherNodes::None) if vip.in_bgp() && vip.served.iter().any(is_served_here) => Duration::ZERO,
+                    _ => KUBE_PROXY_WAIT,
                 };
                 if now.since(since) >= limit {
                     state = Proxied::Served;
@@ -71,24 +83,38 @@ pub(crate) fn update_waits(
     probes
 }
 
-/// True if another node answers for the vip in Layer 2, or has a session and a ready pod of each `Local` Service that
-/// has one on this node.
-fn is_served_elsewhere(vip: &Vip<'_>, snapshot: &Snapshot, view: &LocalView) -> bool {
-    if view.answered_by_others.contains(&vip.address) {
-        return true;
-    }
-    let Some(eip) = vip.eip.as_deref().filter(|eip| eip.in_bgp()) else { return false };
+/// What other nodes do for a vip while this one waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OtherNodes {
+    None,
+    /// They withdraw their routes after [`SHUTDOWN_WAIT`](crate::SHUTDOWN_WAIT), because this node is better. They do not
+    /// know that it waits.
+    Leave,
+    Serve,
+}
+
+/// In Layer 2, the last owner answers until this node claims the vip. With BGP, a node serves if it has a session, and a
+/// ready pod of each `Local` Service that has one on this node.
+fn other_nodes(vip: &Vip<'_>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
+    let Some((eip, own)) = vip.eip.as_deref().filter(|eip| eip.in_bgp()).zip(candidates.own) else {
+        return if view.answered_by_others.contains(&vip.address) { OtherNodes::Serve } else { OtherNodes::None };
+    };
 
     let family = IpFamily::of(vip.address);
     let local = vip.served.iter().filter(|(service, _)| service.traffic_policy == TrafficPolicy::Local);
     let on_this_node = local.filter_map(|(_, endpoints)| *endpoints).filter(|all| all.usable_on(&view.node, family));
-    let serves = |name: &NodeName| {
-        let report = snapshot.speakers.get(name).filter(|report| report.shows_usable_sessions());
-        report.is_some_and(|report| carries(&report.bgp.established, eip, family))
-            && snapshot.nodes.get(name).is_some_and(|node| selects(eip, node))
-            && on_this_node.clone().all(|all| all.usable_on(name, family))
-    };
-    view.candidates.iter().any(|name| *name != view.node && serves(name))
+
+    let mut found = OtherNodes::None;
+    for (n, other) in candidates.nodes.iter().enumerate().filter(|(n, _)| *n != own) {
+        let has_pods = on_this_node.clone().all(|all| all.usable_on(other.name, family));
+        if has_pods && other.has_routes(eip, family) && selects(eip, other.node) {
+            if !candidates.is_better(own, n) {
+                return OtherNodes::Serve;
+            }
+            found = OtherNodes::Leave;
+        }
+    }
+    found
 }
 
 /// The address at which kube-proxy answers whether it serves this Service. `None` if the vip does not wait for

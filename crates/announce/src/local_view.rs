@@ -74,8 +74,6 @@ pub struct LocalView {
     pub default_next_hops: BTreeSet<DefaultGateway>,
     /// The nodes that are alive and ready, including this node.
     pub candidates: BTreeSet<NodeName>,
-    /// The other nodes that are no candidates, because their speakers have said in a hello that they exit.
-    pub exited: BTreeSet<NodeName>,
     /// The nodes whose link to the cluster has a fault, by their hellos. This node may be one of them.
     pub faults: BTreeMap<NodeName, Health>,
     /// For each LAN of this node: the nodes whose links there are not good. This node may be one of them.
@@ -126,7 +124,6 @@ impl LocalView {
             gateways: BTreeSet::new(),
             default_next_hops: BTreeSet::new(),
             candidates: BTreeSet::new(),
-            exited: BTreeSet::new(),
             faults: BTreeMap::new(),
             bad_links: BTreeMap::new(),
             current_since: None,

@@ -67,6 +67,14 @@ pub struct SessionStatus {
     pub bfd: Option<bfd::Status>,
 }
 
+impl Status {
+    /// The status with which a new task of this session begins.
+    pub(crate) fn first_of(&self, name: &str, now: Timestamp) -> SessionStatus {
+        let is_reconnecting = self.sessions.get(name).is_some_and(|last| last.is_reconnecting);
+        SessionStatus { is_reconnecting, ..SessionStatus::new(now) }
+    }
+}
+
 impl SessionStatus {
     #[must_use]
     pub fn new(now: Timestamp) -> Self {

@@ -246,10 +246,14 @@ impl Supervisor {
 
         let running = Running { task: task.id(), wanted, incoming, found: None };
         self.running.insert(name.to_owned(), running);
-        self.shared.update(|status| status.sessions.insert(name.to_owned(), SessionStatus::new(now())).is_none());
+        self.shared.update(|status| {
+            let first = status.first_of(name, now());
+            status.sessions.insert(name.to_owned(), first).is_none()
+        });
     }
 
     fn end_session(&mut self, name: &str, stop: Stop) {
+        let is_reconnecting = stop == Stop::Quiet;
         if let Some(running) = self.running.remove(name) {
             running.wanted.send_modify(|wanted| {
                 wanted.stop = Some(stop);
@@ -258,7 +262,14 @@ impl Supervisor {
             self.closing.insert(running.task, name.to_owned());
             info!(peer = name, "session was removed, replaced or shut down in the configuration; closing it");
         }
-        self.shared.update(|status| status.sessions.remove(name).is_some());
+        self.shared.update(|status| {
+            let before = if is_reconnecting {
+                status.sessions.insert(name.to_owned(), SessionStatus { is_reconnecting, ..SessionStatus::new(now()) })
+            } else {
+                status.sessions.remove(name)
+            };
+            before.is_some()
+        });
     }
 
     fn advertise(&mut self, session: String, routes: Arc<Routes>) {

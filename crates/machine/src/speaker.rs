@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, Memory, Snapshot, Step, step};
 use ironlb_membership::{Config, Keys, Lan};
-use ironlb_model::{InterfaceName, Interfaces, IpFamily, Node, NodeName, Taken, Timestamp, WallTime};
+use ironlb_model::{InterfaceName, Interfaces, Node, Taken, Timestamp, WallTime};
 
 use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
@@ -64,8 +64,6 @@ pub struct Speaker {
     ring_exit: Option<RingExit>,
     /// `None` before the first decision.
     sessions: Option<Sessions>,
-    /// What the report says of the routes in the routers after this speaker has closed its sessions.
-    kept_routes: BTreeMap<String, BTreeSet<IpFamily>>,
 
     snapshot: Option<Arc<Snapshot>>,
     /// The snapshot of the last speaker, until it is used or the watches have one.
@@ -85,8 +83,6 @@ pub struct Speaker {
     planned_moves: PlannedMoves,
 
     lans: BTreeMap<InterfaceName, Lan>,
-    /// See [`LocalView::exited`](ironlb_announce::LocalView::exited).
-    exited: BTreeSet<NodeName>,
     /// Since when and why this node answers for each vip.
     taken: BTreeMap<IpAddr, Taken>,
     conflicts: HeardConflicts,
@@ -119,7 +115,6 @@ impl Speaker {
             rules_deadline: None,
             ring_exit: None,
             sessions: None,
-            kept_routes: BTreeMap::new(),
             snapshot: None,
             kept_snapshot: None,
             has_listed: false,
@@ -133,7 +128,6 @@ impl Speaker {
             memory: Memory { follows_another: boot.is_none(), boot, ..Memory::default() },
             planned_moves: PlannedMoves::default(),
             lans: BTreeMap::new(),
-            exited: BTreeSet::new(),
             taken: BTreeMap::new(),
             conflicts: HeardConflicts::default(),
             answered_wrongly: BTreeSet::new(),
@@ -348,7 +342,6 @@ impl Speaker {
 
         let snapshot = self.delay_planned_move(snapshot);
         let view = self.view(&snapshot);
-        self.exited.retain(|node| view.exited.contains(node) && snapshot.nodes.contains_key(node));
         let step = step(&snapshot, &view, &mut self.memory, self.now);
         self.paused_until = self.now + pause_after(&snapshot);
         self.sessions = Some(Sessions::of(&step.announcements.bgp, &self.facts));
@@ -374,10 +367,9 @@ impl Speaker {
         let mut report = self.report(&snapshot, &heard, &mut step.announcements);
         let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
         let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
-        if self.life.runs_bgp() {
-            self.kept_routes.clone_from(&report.shared.bgp.kept);
-        } else {
-            report.shared.bgp.kept.clone_from(&self.kept_routes);
+        if !self.life.runs_bgp() {
+            // A speaker that exits may have no successor, because its node may be shutting down.
+            report.shared.bgp.kept.clear();
         }
         if !runs_bgp {
             // This may be the last report, and the facts show the end of the sessions only later.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Carrier, Eip, IpFamily, NodeName, PodKey, ServiceId, Timestamp};
+use ironlb_model::{Eip, IpFamily, NodeName, PodKey, ServiceId, Timestamp};
 
 use super::SHUTDOWN_WAIT;
 use super::identity::{default_conf, rack_of};
@@ -138,9 +138,11 @@ impl<'a> Inputs<'a> {
         sessions: &'a BTreeMap<String, SessionSpec>,
         now: Timestamp,
     ) -> Self {
-        let better = better_nodes(candidates);
+        let nodes = candidates.nodes.len();
+        let better = NodeSet::filtered(nodes, |n| candidates.own.is_some_and(|own| candidates.is_better(n, own)));
         let delays_routes = memory.boot.is_some() || view.is_returning;
-        let stand_ins = if delays_routes { working_nodes(candidates).overlap(&candidates.with_proxy) } else { None };
+        let working = NodeSet::filtered(nodes, |n| candidates.is_working(n));
+        let stand_ins = if delays_routes { working.overlap(&candidates.with_proxy) } else { None };
         let may_rely_on_others = !better.is_empty() || stand_ins.is_some();
 
         Self {
@@ -290,26 +292,6 @@ fn nodes_without_session(
             nodes.insert(n);
         }
     }
-    nodes
-}
-
-/// The nodes that are better than this one. If this node is drained: all nodes that are not drained and have a network.
-/// Otherwise: the nodes of a better preference.
-fn better_nodes(candidates: &Candidates<'_>) -> NodeSet {
-    let Some(own) = candidates.own else { return candidates.none() };
-    let mut better = working_nodes(candidates);
-    if candidates.not_drained.contains(own) {
-        let preferred = candidates.by_preference.iter().take_while(|class| !class.contains(own));
-        better.intersect(&candidates.union(preferred));
-    }
-    better
-}
-
-/// The nodes that are not drained, and have a network and a carrier.
-fn working_nodes(candidates: &Candidates<'_>) -> NodeSet {
-    let mut nodes = NodeSet::of(&candidates.nodes, |one| candidates.faults.carrier(one.name) == Carrier::Up);
-    nodes.intersect(&candidates.not_drained);
-    nodes.intersect(&candidates.connected);
     nodes
 }
 

@@ -35,10 +35,7 @@ impl Restarts {
         let before = std::mem::take(&mut self.since);
         self.nodes.clear();
         for report in snapshot.speakers.values().filter(|report| report.shows_usable_sessions()) {
-            // The last hello of a speaker arrives before its last report.
-            let has_exited = view.exited.contains(&report.node);
-            let down =
-                report.bgp.kept.iter().filter(|(peer, _)| has_exited || !report.bgp.established.contains_key(*peer));
+            let down = report.bgp.kept.iter().filter(|(peer, _)| !report.bgp.established.contains_key(*peer));
             let down: Sessions = down.map(|(peer, families)| (peer.clone(), families.clone())).collect();
             if down.is_empty() {
                 continue;

@@ -736,19 +736,17 @@ fn end_of_wait(site: &Snapshot, mut view: LocalView, memory: &mut Memory, answer
 fn a_node_waits_for_a_minute_only_while_kube_proxy_says_not_yet_and_another_node_serves() {
     use ProxyAnswer::{NotYet, Serves};
     type Row = (&'static str, fn(&mut Snapshot, &mut LocalView), Option<ProxyAnswer>, u64);
-    let rows: [Row; 7] = [
+    let rows: [Row; 8] = [
         ("kube-proxy is slow", |_, _| {}, Some(NotYet), 60),
         ("kube-proxy serves", |_, _| {}, Some(Serves), 0),
         ("the port does not answer", |_, _| {}, None, 2),
         ("the other node has no pod", |site, _| put_endpoints(site, "s0", &[0]), Some(NotYet), 2),
         ("the other node has no session", |site, _| establish(site, 1, &[]), Some(NotYet), 2),
         ("the other node is dead", |_, view| _ = view.candidates.remove(&node_name(1)), Some(NotYet), 2),
+        ("the other node is cordoned", |site, _| edit_node(site, 1, |node| node.cordoned = true), Some(NotYet), 2),
         (
-            "the last owner still answers",
-            |site, view| {
-                put_endpoints(site, "s0", &[0]);
-                view.answered_by_others.insert(vip(0));
-            },
+            "both are excluded",
+            |site, _| (0..2).for_each(|n| edit_node(site, n, |node| node.excluded = true)),
             Some(NotYet),
             60,
         ),

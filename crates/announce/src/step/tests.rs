@@ -98,6 +98,21 @@ fn a_vip_of_a_local_service_is_answered_once_kube_proxy_serves_it() {
     }
 }
 
+#[test]
+fn in_layer2_a_node_waits_for_a_minute_while_the_last_owner_answers() {
+    for (answered_by_others, expected) in [(vec![vip(0)], [true, true, false]), (Vec::new(), [false; 3])] {
+        let (mut site, mut view, mut memory) = (site(1, 1), view(), Memory::default());
+        edit_service(&mut site, "s0", |service| {
+            (service.traffic_policy, service.health_check_node_port) = (TrafficPolicy::Local, Some(30_000));
+        });
+        let probes = step(&site, &view, &mut memory, at(0)).probes;
+        view.proxy_answers = probes.into_iter().map(|probe| (probe, ProxyAnswer::NotYet)).collect();
+        view.answered_by_others = answered_by_others.into_iter().collect();
+        let waits = [2000, 59_000, 60_000].map(|now| !step(&site, &view, &mut memory, at(now)).probes.is_empty());
+        assert_eq!(waits, expected);
+    }
+}
+
 /// Calico sets the condition `NetworkUnavailable` while its pod restarts.
 #[test]
 fn a_node_without_network_leaves_its_vips_to_other_nodes_after_15_seconds() {

@@ -48,7 +48,7 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn new(name: Arc<str>, shared: Arc<SharedStatus>) -> Self {
-        let status = SessionStatus::new(now());
+        let status = shared.read().first_of(&name, now());
         Self {
             name,
             shared,

@@ -271,7 +271,6 @@ impl Speaker {
         match notice {
             // A failover does not wait for the pause between decisions.
             Notice::Gone { .. } => self.paused_until = self.now,
-            Notice::Left { node } => _ = self.exited.insert(node.clone()),
             Notice::Gained { vip, cause, .. } => {
                 self.taken.insert(*vip, Taken { since: self.wall_time(self.now), cause: Some(cause.to_string()) });
             }

@@ -280,9 +280,6 @@ impl Speaker {
             Closing::At(at) if at <= self.now => {
                 // Routers keep a route that no other node has, as at any restart.
                 let keeps_routes = !is_drained || self.sessions.is_some_and(|sessions| sessions.keeps_routes);
-                if !keeps_routes {
-                    self.kept_routes.clear();
-                }
                 self.outputs.push_back(Output::CloseBgp { keeps_routes });
                 Closing::Until(self.now + CLOSE_WITHIN)
             }

@@ -19,7 +19,6 @@ impl Speaker {
             self.facts.clone();
         let wrong_answers = self.lans.values().flat_map(Lan::wrong_answers);
         let is_answered_by_other = |vip: &IpAddr| self.lans.values().any(|lan| lan.is_answered_by_other(*vip));
-        let candidates = self.candidates(snapshot);
 
         // Other nodes must not remove this one from their rings during an upgrade.
         let last_report = if self.facts.rules_pending { snapshot.speakers.get(&self.config.node) } else { None };
@@ -34,8 +33,7 @@ impl Speaker {
             can_reach,
             gateways,
             default_next_hops: self.facts.default_next_hops.clone(),
-            exited: self.exited.difference(&candidates).cloned().collect(),
-            candidates,
+            candidates: self.candidates(snapshot),
             faults: self.unhealthy_nodes(),
             bad_links: self.bad_links(),
             current_since: self.current_since,

@@ -39,14 +39,10 @@ fn next_hops(cluster: &mut Cluster, millis: u64) -> BTreeSet<u32> {
     nodes
 }
 
-/// The next hops while each speaker is replaced in turn. With `is_deleted`, it exits before its successor starts.
-fn next_hops_in_upgrade(mut cluster: Cluster, is_deleted: bool) -> BTreeSet<u32> {
+/// The next hops while each speaker hands over to a new one in turn.
+fn next_hops_in_upgrade(mut cluster: Cluster) -> BTreeSet<u32> {
     let mut nodes = BTreeSet::new();
     for node in [1, 0, 2] {
-        if is_deleted {
-            cluster.fault(Fault::Terminate(node));
-            nodes.extend(next_hops(&mut cluster, 8000));
-        }
         cluster.fault(Fault::Start(node));
         nodes.extend(next_hops(&mut cluster, 4000));
     }
@@ -54,28 +50,36 @@ fn next_hops_in_upgrade(mut cluster: Cluster, is_deleted: bool) -> BTreeSet<u32>
 }
 
 #[test]
-fn a_restart_of_the_speakers_makes_no_other_node_advertise() {
-    for (has_hellos, is_deleted) in [(false, false), (false, true), (true, false), (true, true)] {
-        let upgrade = |seed, bug| next_hops_in_upgrade(started(has_hellos, seed, bug), is_deleted);
+fn an_upgrade_of_the_speakers_makes_no_other_node_advertise() {
+    for has_hellos in [false, true] {
+        let upgrade = |seed, bug| next_hops_in_upgrade(started(has_hellos, seed, bug));
         for seed in 0..8 {
-            assert_eq!(upgrade(seed, Bug::None), [0].into(), "hellos {has_hellos}, deleted {is_deleted}, seed {seed}");
+            assert_eq!(upgrade(seed, Bug::None), [0].into(), "hellos {has_hellos}, seed {seed}");
         }
-        assert!((0..8).any(|seed| upgrade(seed, Bug::IgnoresKeptRoutes).len() > 1), "{has_hellos} {is_deleted}");
+        assert!((0..8).any(|seed| upgrade(seed, Bug::IgnoresKeptRoutes).len() > 1), "hellos {has_hellos}");
     }
 }
 
 #[test]
 fn a_restarting_speaker_counts_for_at_most_the_restart_time() {
-    let mut cluster = started(true, 1, Bug::None);
+    let mut cluster = started(false, 1, Bug::None);
     // The next speaker runs and keeps its report valid, but gets no session.
     cluster.node_mut(0).has_front = true;
-    cluster.fault(Fault::Terminate(0));
-    cluster.run(3000);
+    cluster.fault(Fault::Kill(0));
     cluster.fault(Fault::Cable(0, crate::cluster::FRONT, false));
     cluster.fault(Fault::Start(0));
-    assert_eq!(next_hops(&mut cluster, 26_000), [0].into());
+    assert_eq!(next_hops(&mut cluster, 29_000), [0].into());
     cluster.run(2000);
     assert_eq!(next_hops(&mut cluster, 1000), [1, 2].into());
+}
+
+/// The node may be shutting down, and the oldest Service must not wait for the restart time.
+#[test]
+fn an_exit_is_no_restart() {
+    let mut cluster = started(false, 1, Bug::None);
+    cluster.fault(Fault::Terminate(0));
+    cluster.run(4000);
+    assert!(next_hops(&mut cluster, 1000).is_superset(&[1, 2].into()));
 }
 
 #[test]

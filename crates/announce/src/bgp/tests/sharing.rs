@@ -32,18 +32,33 @@ fn the_oldest_service_leaves_a_drained_common_node() {
 }
 
 #[test]
-fn a_node_waits_for_kube_proxy_for_each_service_unless_it_advertises_already() {
-    for (pods_before, seconds) in [(&[1][..], 60), (&[], 0)] {
-        let site = |pods: &'static [u32]| {
-            let mut site = sharing(bgp_site(2, 0), &[("n/a", true, &[0, 1]), ("n/b", true, pods)]);
-            for (service, port) in site.services.values_mut().zip(30_000..) {
-                Arc::make_mut(service).health_check_node_port = Some(port);
-            }
-            site
-        };
-        let mut memory = Memory { follows_another: true, ..Memory::default() };
-        decide_for(&site(pods_before), &view(0, 2), &mut memory, at(0));
-        assert_eq!(end_of_wait(&site(&[0, 1]), view(0, 2), &mut memory, Some(ProxyAnswer::NotYet)), seconds);
+fn a_node_waits_for_kube_proxy_for_a_later_service_only_while_the_oldest_has_a_route() {
+    /// A name, the nodes with pods of the later Service before and after, whether node 1 is cordoned, and the seconds.
+    type Row = (&'static str, &'static [u32], &'static [u32], bool, u64);
+    let rows: [Row; 4] = [
+        ("a second pod", &[1], &[0, 1], false, 60),
+        ("the node advertises already", &[], &[0, 1], false, 0),
+        ("the pod moves", &[1], &[0], false, 0),
+        ("the other node leaves", &[1], &[0, 1], true, 2),
+    ];
+    for (name, before, after, is_cordoned, seconds) in rows {
+        for is_oldest_local in [true, false] {
+            let site = |pods: &'static [u32]| {
+                let mut site = sharing(bgp_site(2, 0), &[("n/a", is_oldest_local, &[0, 1]), ("n/b", true, pods)]);
+                for (service, port) in site.services.values_mut().zip(30_000..) {
+                    Arc::make_mut(service).health_check_node_port = Some(port);
+                }
+                edit_node(&mut site, 1, |node| node.cordoned = is_cordoned);
+                site
+            };
+            let mut memory = Memory { follows_another: true, ..Memory::default() };
+            decide_for(&site(before), &view(0, 2), &mut memory, at(0));
+            assert_eq!(
+                end_of_wait(&site(after), view(0, 2), &mut memory, Some(ProxyAnswer::NotYet)),
+                seconds,
+                "{name}"
+            );
+        }
     }
 }
 
