@@ -85,8 +85,13 @@ pub(crate) fn reported_nics(report: Option<&SpeakerSummary>) -> Vec<Nic<'_>> {
 /// The interfaces of the node of a report. One that is down counts as up while the report shows hellos on it: it is
 /// still on the LAN of its vips.
 pub(crate) fn wired_nics<'a>(report: &'a SpeakerSummary, view: &'a LocalView) -> Vec<Nic<'a>> {
-    let nics = if report.node == view.node { own_nics(&view.interfaces) } else { reported_nics(Some(report)) };
-    nics.into_iter().map(|nic| Nic { up: report.is_wired(nic.name, nic.up), ..nic }).collect()
+    let is_own = report.node == view.node;
+    let mut nics = if is_own { own_nics(&view.interfaces) } else { reported_nics(Some(report)) };
+    for nic in &mut nics {
+        // Without the API server, the report of this node may still be that of an earlier speaker.
+        nic.up = report.is_wired(nic.name, nic.up) || (is_own && view.lans.contains_key(nic.name));
+    }
+    nics
 }
 
 /// The interface that reaches `target` without a router: the interface that has the address, or else the interface with

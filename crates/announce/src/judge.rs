@@ -661,7 +661,7 @@ impl<'a> EipRules<'a> {
 
 /// True if hellos show an address of this interface and an address of this subnet on one LAN.
 fn is_heard_beside(nic: &Nic<'_>, subnet: &Prefix, view: &LocalView) -> bool {
-    for lan in &view.lans {
+    for lan in view.lans.values() {
         let has_nic = nic.prefixes.iter().any(|own| lan.contains(&own.addr()));
         if has_nic && lan.iter().any(|address| subnet.contains(address)) {
             return true;

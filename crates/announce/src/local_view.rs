@@ -82,7 +82,7 @@ pub struct LocalView {
     pub current_since: Option<Timestamp>,
     /// For each LAN of this node: the addresses that nodes have there, by their hellos. They show that two subnets are
     /// on one LAN.
-    pub lans: Vec<BTreeSet<IpAddr>>,
+    pub lans: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     /// The owner of each vip, by the claims of the nodes that are alive.
     pub owners: BTreeMap<IpAddr, NodeName>,
     /// New vips that a host outside the cluster uses, and the MAC address of the host.
@@ -127,7 +127,7 @@ impl LocalView {
             faults: BTreeMap::new(),
             bad_links: BTreeMap::new(),
             current_since: None,
-            lans: Vec::new(),
+            lans: BTreeMap::new(),
             owners: BTreeMap::new(),
             used: BTreeMap::new(),
             wrong_answers: BTreeMap::new(),

@@ -612,7 +612,7 @@ fn only_a_node_on_the_lan_of_a_subnet_answers_without_it() {
         let lans = has_hellos.then(|| "eth1".into()).into_iter().collect();
         site.speakers.insert(node_name(0), Arc::new(ironlb_model::SpeakerSummary { lans, ..reports(0, nics) }));
         let mut view = LocalView { candidates: [node_name(1)].into(), ..view(1, 2) };
-        view.lans = vec![heard.into_iter().chain([node_address(1)]).collect()];
+        view.lans.insert("eth0".into(), heard.into_iter().chain([node_address(1)]).collect());
         // An owner on another LAN stops, because no node there takes an offer.
         view.owners.insert(address, node_name(1));
         let found = decide(&site, &view, &Memory::default(), NOW);
@@ -629,11 +629,15 @@ fn a_drained_node_is_the_last_resort_for_a_vip_without_an_owner() {
 
 #[test]
 fn an_interface_without_a_carrier_stays_the_lan_of_its_subnet_unless_it_is_a_bridge() {
-    for bridge in [false, true] {
+    for (bridge, is_reported) in [(false, true), (false, false), (true, true), (true, false)] {
         let (mut site, mut view) = (site(1, 0), view(0, 1));
         site.eips.insert("pool".into(), Arc::new(eip("pool", "192.0.2.192/26")));
         let eth1 = ironlb_model::Interface { up: false, bridge, ..interface("eth1", &["192.0.2.1/24"]) };
-        Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).lans.insert(eth1.name.clone());
+        if is_reported {
+            Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).lans.insert(eth1.name.clone());
+        } else {
+            view.lans.insert(eth1.name.clone(), [].into());
+        }
         view.interfaces.by_name.insert(eth1.name.clone(), eth1);
         assert_eq!(decide(&site, &view, &Memory::default(), NOW).interfaces.contains(&"eth1".into()), !bridge);
     }

@@ -37,7 +37,7 @@ impl Speaker {
             faults: self.unhealthy_nodes(),
             bad_links: self.bad_links(),
             current_since: self.current_since,
-            lans: self.lans.values().map(|lan| lan.addresses().collect()).collect(),
+            lans: self.lans.iter().map(|(name, lan)| (name.clone(), lan.addresses().collect())).collect(),
             owners: self.owners(),
             used: self.lans.values().flat_map(Lan::used).collect(),
             wrong_answers: wrong_answers.map(|(vip, hosts)| (*vip, hosts.clone())).collect(),
