@@ -28,6 +28,8 @@ pub struct Announcements {
     pub candidacies: BTreeMap<IpAddr, (InterfaceName, Candidacy)>,
     /// The vips in `candidacies` that no node has announced yet. They are probed first.
     pub new: BTreeSet<IpAddr>,
+    /// The vips that this node may own only while no better node does.
+    pub last_resort: BTreeSet<IpAddr>,
     /// The new vips that another host uses, by the interface on which this node would answer.
     pub in_conflict: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     /// The interfaces of this node on which it could answer for a vip, or for another address of an Eip.
@@ -85,6 +87,7 @@ pub(crate) fn decide_on(
         withheld: BTreeMap::from_iter(withheld),
         layer2: layer2.owned,
         new: layer2.new,
+        last_resort: layer2.last_resort,
         in_conflict: layer2.in_conflict,
         interfaces: layer2.interfaces,
         clashes: layer2.clashes,

@@ -18,7 +18,7 @@ use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
-use crate::serving::{Choices, nodes_with_endpoint, unserved};
+use crate::serving::{Choices, nodes_of_oldest, nodes_with_endpoint, unserved};
 use crate::vips::Vip;
 use crate::{LocalView, Snapshot, WithholdCause};
 
@@ -163,6 +163,16 @@ impl<'j> Judgment<'j> {
         self.owner = self.owner.filter(|owner| passing.contains(*owner));
     }
 
+    /// Ranks this node after all others, if it could own the vip by the `wider` judgment.
+    fn add_last_resort(&mut self, wider: &Self) {
+        let Some(own) = self.candidates.own else { return };
+        if self.nodes.contains(own) || self.last_rank.is_some() {
+            return;
+        }
+        let rank = wider.nodes.iter().position(|n| n == own).or(wider.last_rank);
+        self.last_rank = rank.map(|rank| self.nodes.len() + rank);
+    }
+
     /// The nodes on the LAN on which `node` would answer for the vip.
     pub(crate) fn on_lan_of(&self, node: usize) -> NodeSet {
         self.eip_rules.on_same_lan(self.candidates, node, self.vip.address)
@@ -266,12 +276,21 @@ impl<'a> Judge<'a> {
         let eip_rules = self.get_or_build_rules(eip);
         let with_endpoint =
             nodes_with_endpoint(candidates, vip, || eip_rules.choices_for_sharing(candidates, vip, owner))?;
-        let rules = eip_rules.for_vip(candidates, vip, owner, with_endpoint);
+        let judge_with = |with_endpoint, remarks| {
+            let nodes = candidates.all.clone();
+            let mut judgment =
+                Judgment { nodes, owner, last_rank: None, remarks, eip, rules: Vec::new(), vip, eip_rules, candidates };
+            judgment.apply(eip_rules.for_vip(candidates, vip, owner, with_endpoint), snapshot, view);
+            judgment
+        };
+        let mut judgment = judge_with(with_endpoint, remarks);
 
-        let nodes = candidates.all.clone();
-        let mut judgment =
-            Judgment { nodes, owner, last_rank: None, remarks, eip, rules: Vec::new(), vip, eip_rules, candidates };
-        judgment.apply(rules, snapshot, view);
+        // A common node may count as alive and still not claim, for example if it is cut off from this LAN alone.
+        if eip_rules.is_layer2
+            && let Some(of_oldest) = nodes_of_oldest(candidates, vip)
+        {
+            judgment.add_last_resort(&judge_with(of_oldest, BTreeSet::new()));
+        }
         Ok(judgment)
     }
 

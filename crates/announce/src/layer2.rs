@@ -30,6 +30,7 @@ pub(crate) struct Layer2Decision {
     pub(crate) owned: BTreeMap<IpAddr, Layer2Spec>,
     pub(crate) candidacies: Vec<(IpAddr, (InterfaceName, Candidacy))>,
     pub(crate) new: BTreeSet<IpAddr>,
+    pub(crate) last_resort: BTreeSet<IpAddr>,
     pub(crate) in_conflict: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     pub(crate) interfaces: BTreeSet<InterfaceName>,
     /// The ends of the Eips' ranges, each with the interface on which this node would answer.
@@ -136,6 +137,9 @@ impl<'a> Round<'a> {
             standing.nearest = Some(judgment.nodes_passing_most_rules());
         }
         standing.last_resort = last_resort_candidacy(vip, judgment.last_rank, self.view);
+        if judgment.last_rank.is_some() {
+            self.decision.last_resort.insert(vip.address);
+        }
 
         // The node that `ironlb rebalance` has chosen takes precedence over the present owner.
         let taker = self.takers.get(&vip.address).copied().filter(|taker| judgment.nodes.contains(*taker));

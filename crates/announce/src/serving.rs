@@ -82,6 +82,14 @@ fn common_nodes(candidates: &Candidates<'_>, vip: &Vip<'_>, choices: &Choices) -
     common
 }
 
+/// The nodes that serve the oldest holder with a usable endpoint. `None` if no later Service can narrow these nodes.
+pub(crate) fn nodes_of_oldest<'a>(candidates: &'a Candidates<'_>, vip: &Vip<'_>) -> Option<Cow<'a, NodeSet>> {
+    if !vip.may_need_different_nodes() {
+        return None;
+    }
+    nodes_by_service(candidates, vip).next().map(|(_, nodes)| nodes)
+}
+
 /// A cause for each Service that has a usable endpoint, and that one of the `announcing` nodes cannot serve.
 pub(crate) fn unserved(candidates: &Candidates<'_>, vip: &Vip<'_>, announcing: &NodeSet) -> Vec<WithholdCause> {
     let (served, unserved): (Vec<_>, Vec<_>) =

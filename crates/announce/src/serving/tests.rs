@@ -76,6 +76,19 @@ fn a_common_node_that_may_not_announce_does_not_count() {
 }
 
 #[test]
+fn a_node_of_the_oldest_service_claims_if_the_common_node_does_not() {
+    use ironlb_model::Candidacy::{Candidate, LastResort};
+    let site = sharing(site(3, 0), &[("n/a", true, &[0, 1]), ("n/b", true, &[0, 2])]);
+    let candidacy = |node| {
+        let candidates = (0..3).map(node_name).collect();
+        let view = LocalView { interfaces: interfaces(node), candidates, ..LocalView::new(node_name(node)) };
+        let decided = decide(&site, &view, &Memory::default(), Timestamp::ZERO);
+        decided.candidacies.get(&vip(0)).map(|(_, candidacy)| *candidacy)
+    };
+    assert_eq!([0, 1, 2].map(candidacy), [Some(Candidate { rank: 0 }), Some(LastResort { rank: 2 }), None]);
+}
+
+#[test]
 fn a_later_service_does_not_hold_the_oldest_on_a_bad_node() {
     use ironlb_model::LinkQuality::{Doubtful, Lossy};
     /// A name, the drained nodes, the bad links, and the node that is elected after node 0 has had the vip.
