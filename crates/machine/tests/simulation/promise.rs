@@ -191,9 +191,7 @@ fn single(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     let is_double = owners.iter().any(|one| owners.iter().any(|other| cluster.connects(lan, *one, *other)));
     let elsewhere = cluster.answering(if lan == FRONT { CLUSTER } else { FRONT }, vip).next();
     let elsewhere = elsewhere.map(|node| (format!("n{node} answers on the other LAN"), AT_ONCE));
-    // Between two lossy links, up to 96 of 100 hellos get lost.
-    let limit = if owners.iter().all(|node| cluster.lan(lan).is_lossy(*node)) { LOSSY } else { AT_ONCE };
-    is_double.then(|| (format!("{owners:?} answer"), limit)).or(elsewhere)
+    is_double.then(|| (format!("{owners:?} answer"), AT_ONCE)).or(elsewhere)
 }
 
 /// BGP: the router has a route, and its best routes lead to nodes that serve. A speaker without the API server keeps

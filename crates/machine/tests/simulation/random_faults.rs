@@ -59,7 +59,7 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
             cluster.fault(Fault::Allocate(vip, policy, pods));
         }
         if random.one_in(2) {
-            let pod = any_node(&mut cluster);
+            let pod = random.one_of(&cluster.all().collect::<Vec<_>>());
             cluster.fault(Fault::Share(random.one_of(&[range.first(), range.last()]), vec![pod]));
         }
     }
