@@ -144,8 +144,8 @@ speaker:
   # Whether open TCP connections survive a planned move of their address. `auto`: yes, unless a check finds that the network drops forwarded
   # packets. `always`: yes, without that check. `never`: no, and nodes send no packets with a foreign source address to each other.
   connectionDraining: auto
-  # Whether connections avoid the pods of a dead node until Kubernetes notices the failure. Open connections end after 10 s without a reply.
-  # With `false`, kube-proxy alone chooses the pods, and the speaker deletes no conntrack entries.
+  # Whether connections avoid the pods of a dead node until Kubernetes notices the failure. In Layer 2, open connections end after 10 s without a reply.
+  # With `false`, kube-proxy alone chooses the pods, and the speaker pings no nodes and deletes no conntrack entries.
   podFailover: true
   # How many speakers an upgrade replaces at once: a number, or a percentage such as `10%`. With BGP and more than one, enable graceful
   # restart first. Without it, an address is unreachable if all nodes that advertise it are upgraded at once.

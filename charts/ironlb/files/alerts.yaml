@@ -174,9 +174,9 @@ groups:
             are {{ $value | humanizeDuration }} old, because it cannot read them from the API server. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbobjectsoutofdate
       # ApiServerUnreachable fires IronlbObjectsOutOfDate. AsymmetricRouting concerns only clients that the site may not have.
-      # NftablesRulesMissing is permanent without kube-proxy or on an old kernel, and all addresses work.
+      # NftablesRulesMissing is permanent without kube-proxy or on an old kernel, and all addresses work. So is PingsUnanswered behind a firewall.
       - alert: IronlbSpeakerWarning
-        expr: max by (cluster, namespace, speaker, condition, reason) (ironlb_speaker_condition{condition!~"ApiServerUnreachable|AsymmetricRouting|NftablesRulesMissing"})
+        expr: max by (cluster, namespace, speaker, condition, reason) (ironlb_speaker_condition{condition!~"ApiServerUnreachable|AsymmetricRouting|NftablesRulesMissing|PingsUnanswered"})
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -6,6 +6,7 @@ mod chosen_pods;
 mod dead_nodes;
 mod observed_pods;
 mod paths;
+mod pings;
 mod pod_failover;
 mod probes;
 mod ring;

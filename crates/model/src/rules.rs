@@ -63,6 +63,8 @@ pub struct FailoverPort {
 pub enum Outage {
     /// The node answers again after a long outage. New connections still avoid its pods, because it may have rebooted.
     Over,
+    /// Only pings are missing. New connections avoid its pods, and no conntrack entry is deleted.
+    Unconfirmed,
     /// New connections avoid its pods. Open ones wait for its return.
     Short,
     /// Open connections to its pods end too, unless the pod has replied within [`Outage::LONG_AFTER`].

@@ -55,7 +55,10 @@ enum Scope {
 
 impl Scope {
     fn of(port: Port, outage: Outage, has_moved: bool) -> Option<Self> {
-        if port.transport != Transport::Udp {
+        if outage == Outage::Unconfirmed {
+            // The reply of a healthy pod needs its entry.
+            None
+        } else if port.transport != Transport::Udp {
             // An open TCP connection needs its entry for the reset, or for the return of the node.
             Some(Self::Unanswered)
         } else if outage == Outage::Long {

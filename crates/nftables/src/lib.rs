@@ -16,6 +16,7 @@ mod conntrack;
 mod feature;
 mod loaded;
 mod path_probe;
+mod ping;
 mod rule;
 mod table;
 
@@ -23,4 +24,5 @@ pub use conntrack::DeadFlows;
 pub use feature::{Feature, RECEIVED, SENT};
 pub use loaded::LoadedTable;
 pub use path_probe::{ProbeListener, send_probe};
+pub use ping::PingSocket;
 pub use table::Table;

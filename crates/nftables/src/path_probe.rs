@@ -189,7 +189,7 @@ fn probe_filter() -> [SockFilter; 10] {
     ]
 }
 
-fn instruction(code: u32, skip_if_true: u8, skip_if_false: u8, value: u32) -> SockFilter {
+pub(crate) fn instruction(code: u32, skip_if_true: u8, skip_if_false: u8, value: u32) -> SockFilter {
     SockFilter::new(u16::try_from(code).unwrap_or_default(), skip_if_true, skip_if_false, value)
 }
 

@@ -3,6 +3,7 @@
 
 mod missing;
 mod paths;
+mod pings;
 mod routing;
 mod tables;
 
@@ -30,6 +31,7 @@ use tracing::{debug, info, warn};
 pub(crate) use self::missing::MissingRules;
 use self::missing::Obstacles;
 use self::paths::PathProber;
+use self::pings::Pinger;
 use self::routing::Routing;
 pub(crate) use self::tables::Packets;
 use self::tables::Tables;
@@ -75,6 +77,8 @@ pub(crate) struct RulesStatus {
     pub(crate) missing: Option<(MissingRules, WallTime)>,
     /// Set while new connections avoid the pods of other nodes: these nodes, and since when.
     pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
+    /// Set while nodes with pods do not answer pings: these nodes, and since when.
+    pub(crate) uncovered: Option<(BTreeSet<NodeName>, WallTime)>,
     is_enabled: bool,
     gateway_table_error: Option<String>,
     refused_gateways: BTreeMap<IpAddr, String>,
@@ -110,9 +114,8 @@ impl NodeRules {
             let (running, ended) = oneshot::channel::<()>();
             std::thread::Builder::new().name("nftables".to_owned()).spawn(move || {
                 let routing = Routing::new(state.as_ref());
-                let tables = Tables::new(id);
                 let channels = Channels { decisions, interfaces, status: status_sender, packets: packets_sender };
-                runtime.block_on(async { RulesLoop::new(settings, channels, tables, routing).await.run().await });
+                runtime.block_on(async { RulesLoop::new(settings, id, channels, routing).await.run().await });
                 drop(running);
             })?;
             tasks.spawn(async move {
@@ -153,6 +156,7 @@ struct RulesLoop {
     status: RulesStatus,
     /// The sockets for `dead_nodes` and `node_probes`.
     lans: Lans,
+    pinger: Pinger,
     dead_nodes: DeadNodes,
     observed_pods: ObservedPods,
     chosen_pods: ChosenPods,
@@ -166,7 +170,7 @@ struct RulesLoop {
 }
 
 impl RulesLoop {
-    async fn new(settings: RuleSettings, channels: Channels, tables: Tables, routing: Routing) -> Self {
+    async fn new(settings: RuleSettings, id: u64, channels: Channels, routing: Routing) -> Self {
         let proxy = kube_proxy::follow_settings(CHECK_INTERVAL).await;
         let decisions = channels.decisions.clone();
         let is_stale = move || decisions.borrow().as_ref().is_some_and(|decision| decision.last_contact.is_some());
@@ -178,11 +182,12 @@ impl RulesLoop {
             channels,
             proxy,
             proxy_change,
-            tables,
+            tables: Tables::new(id),
             routing,
             paths: PathProber::default(),
             status,
             lans,
+            pinger: Pinger::new(id),
             dead_nodes: DeadNodes::default(),
             observed_pods: ObservedPods::default(),
             chosen_pods: ChosenPods::default(),
@@ -210,6 +215,7 @@ impl RulesLoop {
                 () = clock::sleep_until(Some(self.check_at)) => self.on_check_due().await,
                 () = clock::sleep_until(Some(self.probe_at)), if is_probing => self.on_node_probes_due().await,
                 () = clock::sleep_until(self.dead_nodes.probe_at()) => self.on_dead_node_probes_due().await,
+                () = clock::sleep_until(self.dead_nodes.ping_at()) => self.on_ping_due().await,
                 () = clock::sleep_until(self.dead_nodes.update_at()) => self.load_rules().await,
                 () = clock::sleep_until(self.observed_pods.update_at()) => self.load_rules().await,
                 () = clock::sleep_until(self.paths.checks.poll_timeout()) => self.on_path_probes_due().await,
@@ -282,6 +288,21 @@ impl RulesLoop {
         let before = self.dead_nodes.outages();
         for (interface, address, to) in self.dead_nodes.next_probes(clock::now()) {
             probe(&mut self.lans, &interface, address, to);
+        }
+        if self.dead_nodes.outages() != before {
+            self.load_rules().await;
+        }
+    }
+
+    async fn on_ping_due(&mut self) {
+        let before = self.dead_nodes.outages();
+        for sender in self.pinger.replies() {
+            self.dead_nodes.hear_reply(sender, clock::now());
+        }
+        if let Some(to) = self.dead_nodes.next_ping(clock::now())
+            && let Err(error) = self.pinger.send(to)
+        {
+            debug!(%to, { fields::ERROR } = %error, "cannot ping a node");
         }
         if self.dead_nodes.outages() != before {
             self.load_rules().await;
@@ -399,6 +420,9 @@ impl RulesLoop {
     }
 
     fn stop_unused_probes(&mut self) {
+        if self.dead_nodes.ping_at().is_none() {
+            self.pinger.close();
+        }
         if !self.nodes_to_probe.is_empty() {
             return;
         }
@@ -414,6 +438,7 @@ impl RulesLoop {
         self.status.gateway_table_error = self.tables.error_of(Feature::Gateway).map(ToString::to_string);
         self.status.refused_gateways.clone_from(&self.routing.refused);
         self.status.silent_gateways = self.routing.silent_gateways();
+        self.status.set_uncovered(self.dead_nodes.uncovered());
 
         if *self.channels.status.borrow() != self.status {
             self.channels.status.send_replace(self.status.clone());
@@ -460,6 +485,9 @@ impl RulesStatus {
                 Outage::Over => {
                     info!({ fields::NODE } = %node, "a dead node answers again; avoiding its pods until they may run");
                 }
+                Outage::Unconfirmed => {
+                    warn!({ fields::NODE } = %node, "a node has stopped answering pings; new connections avoid its pods");
+                }
                 Outage::Short => warn!({ fields::NODE } = %node, "a node is dead; new connections avoid its pods"),
                 Outage::Long => {
                     warn!({ fields::NODE } = %node, "a node has been dead for 10 s; ending the connections to its pods");
@@ -467,6 +495,11 @@ impl RulesStatus {
             }
         }
         self.avoided = (!nodes.is_empty()).then_some((nodes, since));
+    }
+
+    fn set_uncovered(&mut self, nodes: BTreeSet<NodeName>) {
+        let since = self.uncovered.take().map(|(_, since)| since);
+        self.uncovered = (!nodes.is_empty()).then(|| (nodes, since.unwrap_or_else(clock::wall_time)));
     }
 
     /// An unchanged cause keeps its time, and is not logged again.

@@ -35,6 +35,8 @@ pub(crate) struct SpeakerFacts {
     pub(crate) missing_rules: Option<(MissingRules, WallTime)>,
     /// Set while pod failover avoids the pods of these nodes.
     pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
+    /// Set while these nodes do not answer the pings of pod failover.
+    pub(crate) uncovered: Option<(BTreeSet<NodeName>, WallTime)>,
     /// Why the SpeakerSummary cannot be written.
     pub(crate) unwritten_summary: Option<(String, WallTime)>,
     pub(crate) receives_forwarded: bool,
@@ -74,6 +76,7 @@ impl SpeakerFacts {
                 .as_ref()
                 .map(|(cause, since)| problem(Reason::NftablesRulesMissing, cause.to_string(), since)),
             self.avoided.as_ref().map(pod_failover),
+            self.uncovered.as_ref().map(unanswered_pings),
             self.unwritten_summary.as_ref().map(unwritten_summary),
         ];
         conditions.into_iter().flatten().collect()
@@ -283,12 +286,14 @@ fn unstable_hellos((cause, since): &(Instability, WallTime)) -> Condition {
 
 /// The message does not name the kind of outage, so that its change causes no write on each node.
 fn pod_failover((nodes, since): &(BTreeMap<NodeName, Outage>, WallTime)) -> Condition {
-    let message = format!(
-        "new connections avoid the pods on {}, which stopped answering this node; open connections end after 10 s \
-         without a reply",
-        first_names(nodes.keys())
-    );
+    let nodes = first_names(nodes.keys());
+    let message = format!("new connections avoid the pods on {nodes}, which stopped answering this node");
     problem(Reason::PodFailoverActive, message, since)
+}
+
+fn unanswered_pings((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition {
+    let message = format!("the pods on {} are not covered", first_names(nodes.iter()));
+    problem(Reason::PingsUnanswered, message, since)
 }
 
 fn first_names<'a>(mut nodes: impl Iterator<Item = &'a NodeName>) -> String {

@@ -366,6 +366,7 @@ impl Worker {
         SpeakerFacts {
             missing_rules: rules.missing,
             avoided: rules.avoided,
+            uncovered: rules.uncovered,
             unwritten_summary: self.context.writes.problem_of_summary(),
             receives_forwarded: rules.is_receiving,
             report: report.clone(),

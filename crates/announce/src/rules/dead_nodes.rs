@@ -1,7 +1,7 @@
 //! Which nodes are dead together with their pods, and for how long (`docs/design/pod-failover.md`).
 //!
-//! Only crate `membership` starts a suspicion. But a node without hellos may have lost only its speaker or a second
-//! link. So this module probes the node's InternalIP for as long as its pods matter.
+//! A node whose hellos have stopped may have lost only its speaker or a second link. So this module probes its InternalIP
+//! by ARP or NDP for as long as its pods matter. Other nodes without hellos get pings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,7 +11,8 @@ use ironlb_model::{
     Interface, InterfaceName, LostHellos, MacAddr, Node, NodeName, Outage, PodAddress, ServiceId, Timestamp,
 };
 
-use super::pod_failover::{self, PodsOnNode};
+use super::pings::{self, Pings};
+use super::pod_failover::{self, Candidate, PodsOnNode};
 use super::ring::is_on_link;
 use super::{ProxyMode, RuleInputs};
 
@@ -34,13 +35,13 @@ const BETWEEN_SPEAKERS: Duration = Duration::from_millis(125);
 /// Other hosts are probed too after this time without a frame. Chosen: the longest interval between hellos.
 const QUIET: Duration = Duration::from_millis(500);
 
-/// A node that answers is probed for this long after the end of its hellos. Chosen: longer than a shutdown, in which
-/// the speaker exits before the network stops.
+/// A node that answers is probed for this long after the end of its hellos, and then gets pings. Chosen: longer than a
+/// shutdown, in which the speaker exits before the network stops.
 const WATCHED_FOR: Duration = Duration::from_mins(5);
 
-/// A node without a ready pod is probed this many times less often. Chosen: it can be off for weeks, and then gets one
-/// broadcast a second from all speakers together.
-const RARER_WITHOUT_READY_PODS: u32 = 8;
+/// A node without a ready pod, or one that drops pings, is probed this many times less often. Chosen: it can be off for
+/// weeks, and then gets one broadcast a second from all speakers together.
+const RARER: u32 = 8;
 
 /// The time in which kube-proxy follows a change that this speaker has seen. Chosen: it changes its rules once a second
 /// (`minSyncPeriod`).
@@ -77,7 +78,7 @@ impl Trust {
     }
 }
 
-/// How this node probes another one.
+/// How this node probes another one by ARP or NDP.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Target {
     interface: InterfaceName,
@@ -97,7 +98,7 @@ struct Silence {
     since: Option<Timestamp>,
     /// The time of the last probe.
     probed_at: Option<Timestamp>,
-    /// The probes after which another host was heard. A count, so that a stalled speaker finds no node dead.
+    /// The pings, or the probes after which another host was heard. A count, so that a stalled speaker finds no node dead.
     missed: u32,
     /// The probes in a row after which no host was heard.
     unheard: u32,
@@ -123,6 +124,20 @@ impl Silence {
             let is_long = probed_at.since(since) >= Outage::LONG_AFTER;
             self.outage = Some(if is_long { Outage::Long } else { Outage::Short });
         }
+    }
+
+    /// Counts the last ping as unanswered. `needed` is `None` if no silence means the death of the node.
+    fn count_ping(&mut self, needed: Option<u32>) {
+        let Some(pinged_at) = self.probed_at else { return };
+        self.missed = self.missed.saturating_add(1);
+        self.since.get_or_insert(pinged_at);
+        if needed.is_some_and(|needed| self.missed >= needed) {
+            self.outage = Some(Outage::Unconfirmed);
+        }
+    }
+
+    fn is_long(self, now: Timestamp) -> bool {
+        self.since.is_some_and(|since| now.since(since) >= Outage::LONG_AFTER)
     }
 
     /// True if the result of the next probe may soon change the rules.
@@ -158,37 +173,51 @@ impl Pods {
     }
 }
 
-/// A node without hellos whose pods matter to this node.
+/// What this speaker knows about the probes of one node by ARP or NDP.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Suspect {
+struct Probes {
     last_hello: u64,
     lost_at: Timestamp,
     target: Target,
-    services: BTreeMap<ServiceId, Pods>,
-    silence: Silence,
     /// The source of the node's last answer.
     mac: Option<MacAddr>,
     /// The last frame of any host on the interface.
     host_heard_at: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Method {
+    Probes(Probes),
+    Pings(Pings),
+}
+
+/// A node without hellos whose pods matter to this node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Suspect {
+    method: Method,
+    /// With pings, this is empty while the node has no outage.
+    services: BTreeMap<ServiceId, Pods>,
+    silence: Silence,
     /// `None` after [`WATCHED_FOR`].
     probe_at: Option<Timestamp>,
 }
 
 impl Suspect {
-    fn new(target: Target, lost: &BTreeMap<InterfaceName, LostHellos>, has_answered: bool, now: Timestamp) -> Self {
+    fn new(method: Method, probe_at: Timestamp) -> Self {
+        Self { method, services: BTreeMap::new(), silence: Silence::default(), probe_at: Some(probe_at) }
+    }
+
+    fn lost(target: Target, lost: &BTreeMap<InterfaceName, LostHellos>, has_answered: bool, now: Timestamp) -> Self {
         // The end of the hellos on another LAN says nothing about the path to the pods.
         let is_dead = !has_answered && lost.get(&target.interface).is_some_and(|hellos| hellos.is_dead);
         let dead = Silence { outage: Some(Outage::Short), since: Some(now), ..Silence::default() };
-        Self {
-            last_hello: last_hello(lost),
-            lost_at: now,
-            services: BTreeMap::new(),
-            silence: if is_dead { dead } else { Silence::default() },
-            mac: None,
-            host_heard_at: None,
-            probe_at: Some(now + target.delay),
-            target,
-        }
+        let probe_at = now + target.delay;
+        let probes = Probes { last_hello: last_hello(lost), lost_at: now, target, mac: None, host_heard_at: None };
+        Self { silence: if is_dead { dead } else { Silence::default() }, ..Self::new(Method::Probes(probes), probe_at) }
+    }
+
+    fn pings(&self) -> Option<&Pings> {
+        if let Method::Pings(pings) = &self.method { Some(pings) } else { None }
     }
 
     fn is_dead(&self) -> bool {
@@ -202,8 +231,11 @@ impl Suspect {
 
     /// The time between two probes that are not urgent.
     fn period(&self) -> Duration {
-        let has_ready_pod = self.services.values().any(Pods::any_ready);
-        self.target.period.saturating_mul(if has_ready_pod { 1 } else { RARER_WITHOUT_READY_PODS })
+        let (period, is_useful) = match &self.method {
+            Method::Probes(probes) => (probes.target.period, self.services.values().any(Pods::any_ready)),
+            Method::Pings(pings) => (pings.period, pings.is_covered == Some(true) || self.silence.missed < MISSED),
+        };
+        period.saturating_mul(if is_useful { 1 } else { RARER })
     }
 
     fn set_services(&mut self, mut listed: PodsOnNode<'_>, now: Timestamp) {
@@ -221,38 +253,107 @@ impl Suspect {
     }
 
     /// The addresses to probe now, each with the destination of its frame.
-    fn probe(&mut self, now: Timestamp) -> Vec<(IpAddr, MacAddr)> {
+    fn probe(&mut self, now: Timestamp) -> Vec<(InterfaceName, IpAddr, MacAddr)> {
+        let period = self.period();
+        let Method::Probes(Probes { target, mac, host_heard_at, .. }) = &mut self.method else { return Vec::new() };
         let is_silent = self.silence.probed_at.is_some();
-        self.silence.count_probe(self.host_heard_at);
+        self.silence.count_probe(*host_heard_at);
         self.silence.probed_at = Some(now);
-        self.probe_at = Some(now + if self.silence.is_undecided() { ANSWER_WITHIN } else { self.period() });
+        self.probe_at = Some(now + if self.silence.is_undecided() { ANSWER_WITHIN } else { period });
 
         // After a probe without an answer, the node may have another MAC address.
-        let mut probes = vec![(self.target.address, self.mac.take().unwrap_or(MacAddr::BROADCAST))];
-        if is_silent && self.host_heard_at.is_none_or(|at| now.since(at) >= QUIET) {
-            probes.extend(self.target.witnesses.iter().map(|host| (*host, MacAddr::BROADCAST)));
+        let mut probes = vec![(target.interface.clone(), target.address, mac.take().unwrap_or(MacAddr::BROADCAST))];
+        if is_silent && host_heard_at.is_none_or(|at| now.since(at) >= QUIET) {
+            probes.extend(target.witnesses.iter().map(|host| (target.interface.clone(), *host, MacAddr::BROADCAST)));
         }
         probes
     }
 
-    fn hear_answer(&mut self, source: MacAddr, now: Timestamp) {
-        // Other frames of the node do not delay the next probe.
-        if self.silence != Silence::default() {
-            self.probe_at = (now.since(self.lost_at) < WATCHED_FOR).then_some(now + self.period());
+    /// True if the node has answered for [`WATCHED_FOR`], and no pod is avoided.
+    fn has_ended(&self) -> bool {
+        self.probe_at.is_none() && self.outage().is_none()
+    }
+
+    fn update_pinged(
+        &mut self,
+        node: &Node,
+        is_current: bool,
+        period: Duration,
+        all: &[Candidate<'_>],
+        now: Timestamp,
+    ) {
+        if self.outage().is_some() {
+            self.set_services(pod_failover::pods_on(&node.name, all), now);
+        }
+        let has_outage = self.outage().is_some();
+        let Method::Pings(pings) = &mut self.method else { return };
+        pings.period = period;
+
+        if pings.give_up(has_outage && node.ready && is_current, now) || !has_outage {
+            self.silence.outage = None;
+            self.services.clear();
+        }
+    }
+
+    /// When the next ping may be sent. See [`DeadNodes::pings_paused_until`].
+    fn ping_at(&self, (for_all, for_new): (Timestamp, Timestamp)) -> Option<Timestamp> {
+        let at = self.pings().and(self.probe_at)?.max(for_all);
+        Some(if self.awaits_reply() { at } else { at.max(for_new) })
+    }
+
+    /// True if the next ping repeats one whose reply decides about the death of the node.
+    fn awaits_reply(&self) -> bool {
+        self.silence.probed_at.is_some()
+            && !self.is_dead()
+            && self.pings().is_some_and(|pings| pings.is_covered == Some(true))
+    }
+
+    /// The address to ping now.
+    fn ping(&mut self, now: Timestamp) -> Option<IpAddr> {
+        let Method::Pings(pings) = &mut self.method else { return None };
+        let address = pings.address;
+        self.silence.count_ping((pings.is_covered == Some(true)).then(|| MISSED << pings.doublings(now)));
+        if self.silence.missed >= MISSED {
+            pings.is_covered.get_or_insert(false);
         }
 
+        self.silence.probed_at = Some(now);
+        self.probe_at = Some(now + if self.awaits_reply() { pings::REPLY_WITHIN } else { self.period() });
+        Some(address)
+    }
+
+    /// Returns true if the rules must change.
+    fn hear_answer(&mut self, now: Timestamp) -> bool {
+        let silence = std::mem::take(&mut self.silence);
+        let was_dead = silence.outage.is_some();
         // After a reboot, the kernel answers before the pods run.
-        if self.is_dead() && self.silence.since.is_some_and(|since| now.since(since) >= Outage::LONG_AFTER) {
+        if was_dead && silence.is_long(now) {
             for pods in self.services.values_mut().filter(|pods| pods.any_ready()) {
                 pods.avoided_until = Some(now + BOOTS_WITHIN);
             }
         }
-        self.silence = Silence::default();
-        self.mac = Some(source);
+
+        let period = self.period();
+        match &mut self.method {
+            // Other frames of the node do not delay the next probe.
+            _ if silence == Silence::default() => {}
+            Method::Probes(probes) => self.probe_at = (now.since(probes.lost_at) < WATCHED_FOR).then_some(now + period),
+            Method::Pings(pings) => {
+                // A strict rate limit lets a single ping pass now and then.
+                if silence.missed == 0 {
+                    pings.is_covered = Some(true);
+                }
+                if was_dead && !silence.is_long(now) {
+                    pings.add_false_alarm(now);
+                }
+                self.probe_at = silence.probed_at.map(|at| at + period);
+            }
+        }
+        was_dead
     }
 }
 
-/// The nodes whose hellos have stopped, and whose pods matter to this node.
+/// The nodes without hellos whose pods matter to this node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeadNodes {
     suspects: BTreeMap<NodeName, Suspect>,
@@ -260,9 +361,13 @@ pub struct DeadNodes {
     lost: BTreeMap<NodeName, u64>,
     /// The lost nodes that have answered since that hello. Membership does not correct its verdict about them.
     answered: BTreeSet<NodeName>,
+    /// The lost nodes that have answered for [`WATCHED_FOR`].
+    watched: BTreeSet<NodeName>,
     /// The end of [`TRUSTED_FOR`], until it has passed.
     trusted_until: Option<Timestamp>,
     paused_until: Timestamp,
+    /// The earliest time for any ping, and for one that is no repetition.
+    pings_paused_until: (Timestamp, Timestamp),
     has_new_death: bool,
 }
 
@@ -271,32 +376,85 @@ impl DeadNodes {
     pub fn update(&mut self, inputs: &RuleInputs<'_>, now: Timestamp) {
         let lost: BTreeMap<_, _> = inputs.lost.iter().map(|(node, lost)| (node.clone(), last_hello(lost))).collect();
         self.has_new_death |= lost.iter().any(|(node, hello)| self.lost.get(node) != Some(hello));
+        self.watched.extend(self.suspects.iter().filter(|(_, one)| one.has_ended()).map(|(node, _)| node.clone()));
+        self.watched.retain(|node| self.lost.get(node) == lost.get(node));
         self.answered.retain(|node| self.lost.get(node) == lost.get(node));
         self.lost = lost;
 
         let mut before = std::mem::take(&mut self.suspects);
         let trust = Trust::of(inputs, now);
         self.trusted_until = inputs.last_contact.map(|at| at + TRUSTED_FOR).filter(|until| *until > now);
-        let may_act =
-            inputs.proxy == ProxyMode::Netfilter && inputs.masquerade_mark.is_some() && trust != Trust::NoNode;
-        if !may_act || inputs.lost.is_empty() {
+        if inputs.proxy != ProxyMode::Netfilter || inputs.masquerade_mark.is_none() || trust == Trust::NoNode {
             return;
         }
 
-        let candidates = pod_failover::candidates(&inputs.vips_with_traffic());
         let external = inputs.external_interfaces();
-        for (name, lost) in inputs.lost {
-            let Some(node) = inputs.snapshot.nodes.get(name) else { continue };
-            let Some(target) = target(inputs, &external, node, lost) else { continue };
+        let (mut probed, mut pinged) = (Vec::new(), Vec::new());
+        for node in inputs.snapshot.nodes.values().filter(|node| node.name != inputs.report.node) {
+            let lost = inputs.lost.get(&node.name).filter(|_| !self.watched.contains(&node.name));
+            if let Some(lost) = lost
+                && let Some(target) = target(inputs, &external, node, lost)
+            {
+                probed.push((&node.name, lost, target));
+            } else if !inputs.heard.values().any(|heard| heard.contains(&node.name)) {
+                pinged.push(node.as_ref());
+            }
+        }
 
+        // At rest, no node needs this pass over all Services.
+        let has_outage = before.values().any(|suspect| suspect.outage().is_some());
+        let vips = if probed.is_empty() && !has_outage { Vec::new() } else { inputs.vips_with_traffic() };
+        let candidates = pod_failover::candidates(&vips);
+        for (name, lost, target) in probed {
             let mut suspect = match before.remove(name) {
-                Some(known) if known.last_hello == last_hello(lost) => Suspect { target, ..known },
-                _ if trust == Trust::AllNodes => Suspect::new(target, lost, self.answered.contains(name), now),
+                Some(Suspect { method: Method::Probes(known), services, silence, probe_at })
+                    if known.last_hello == last_hello(lost) =>
+                {
+                    Suspect { method: Method::Probes(Probes { target, ..known }), services, silence, probe_at }
+                }
+                _ if trust == Trust::AllNodes => Suspect::lost(target, lost, self.answered.contains(name), now),
                 _ => continue,
             };
             suspect.set_services(pod_failover::pods_on(name, &candidates), now);
             if !suspect.services.is_empty() && (trust == Trust::AllNodes || suspect.outage().is_some()) {
                 self.suspects.insert(name.clone(), suspect);
+            }
+        }
+        if !pinged.is_empty() {
+            self.update_pinged(&pinged, before, inputs, &candidates, now);
+        }
+    }
+
+    fn update_pinged(
+        &mut self,
+        nodes: &[&Node],
+        mut before: BTreeMap<NodeName, Suspect>,
+        inputs: &RuleInputs<'_>,
+        candidates: &[Candidate<'_>],
+        now: Timestamp,
+    ) {
+        let (worth_pings, period) = (inputs.nodes_worth_pings(), inputs.ping_period());
+        // Hellos may still arrive. And a first ping needs ARP or NDP, so speakers and nodes take turns.
+        let earlier = inputs.pinging_speakers().filter(|other| **other < inputs.report.node).count();
+        let mut first_at = now + QUIET + turns(earlier);
+
+        for node in nodes {
+            let Some(address) = inputs.ping_address(node) else { continue };
+            let is_worth_pings = worth_pings.contains(&node.name);
+            let mut suspect = match before.remove(&node.name) {
+                Some(known) if known.pings().is_some_and(|pings| pings.address == address) => known,
+                _ if is_worth_pings => {
+                    first_at = first_at + BETWEEN_SPEAKERS;
+                    Suspect::new(Method::Pings(Pings::new(address, period)), first_at)
+                }
+                _ => continue,
+            };
+            suspect.update_pinged(node, inputs.is_current, period, candidates, now);
+
+            let is_avoided = suspect.services.values().any(|pods| pods.are_avoided(suspect.is_dead()));
+            let is_trusted = Trust::of(inputs, now) == Trust::AllNodes || suspect.outage().is_some();
+            if (is_worth_pings || is_avoided) && is_trusted {
+                self.suspects.insert(node.name.clone(), suspect);
             }
         }
     }
@@ -309,44 +467,81 @@ impl DeadNodes {
     /// When to call [`DeadNodes::next_probes`]. `None` while no node is probed.
     #[must_use]
     pub fn probe_at(&self) -> Option<Timestamp> {
-        let first = self.suspects.values().filter_map(|suspect| suspect.probe_at).min()?;
-        Some(first.max(self.paused_until))
+        let probed = self.suspects.values().filter(|suspect| suspect.pings().is_none());
+        Some(probed.filter_map(|suspect| suspect.probe_at).min()?.max(self.paused_until))
+    }
+
+    /// When to pass the replies to [`DeadNodes::hear_reply`], and then to call [`DeadNodes::next_ping`]. `None` while no
+    /// node gets pings.
+    #[must_use]
+    pub fn ping_at(&self) -> Option<Timestamp> {
+        self.suspects.values().filter_map(|suspect| suspect.ping_at(self.pings_paused_until)).min()
     }
 
     /// When to call [`DeadNodes::update`] without a new decision.
     #[must_use]
     pub fn update_at(&self) -> Option<Timestamp> {
         let services = self.suspects.values().flat_map(|suspect| suspect.services.values());
-        services.filter_map(|pods| pods.avoided_until).chain(self.trusted_until).min()
+        let given_up_at = self.suspects.values().filter_map(|suspect| suspect.pings()?.given_up_at);
+        let at_once = self.suspects.values().any(Suspect::has_ended).then_some(Timestamp::ZERO);
+        services.filter_map(|pods| pods.avoided_until).chain(given_up_at).chain(self.trusted_until).chain(at_once).min()
     }
 
     /// The probes for the node that has waited longest, each with the destination of its frame. [`DeadNodes::outages`]
     /// may change.
     pub fn next_probes(&mut self, now: Timestamp) -> Vec<(InterfaceName, IpAddr, MacAddr)> {
-        let due = self.suspects.values_mut().filter(|suspect| suspect.probe_at.is_some_and(|at| at <= now));
+        let probed = self.suspects.values_mut().filter(|suspect| suspect.pings().is_none());
+        let due = probed.filter(|suspect| suspect.probe_at.is_some_and(|at| at <= now));
         let Some(suspect) = due.min_by_key(|suspect| suspect.probe_at) else { return Vec::new() };
         self.paused_until = now + BETWEEN_PROBES;
 
         let was_alive = !suspect.is_dead();
         let probes = suspect.probe(now);
         self.has_new_death |= was_alive && suspect.is_dead();
-        probes.into_iter().map(|(address, to)| (suspect.target.interface.clone(), address, to)).collect()
+        probes
+    }
+
+    /// The address of the node that has waited longest for a ping. [`DeadNodes::outages`] may change.
+    pub fn next_ping(&mut self, now: Timestamp) -> Option<IpAddr> {
+        let (paused_until, suspects) = (self.pings_paused_until, self.suspects.values_mut());
+        let due = suspects.filter(|suspect| suspect.ping_at(paused_until).is_some_and(|at| at <= now));
+        let suspect = due.min_by_key(|suspect| (!suspect.awaits_reply(), suspect.probe_at))?;
+        self.pings_paused_until =
+            (now + pings::EVER, if suspect.awaits_reply() { paused_until.1 } else { now + pings::AT_REST });
+
+        let was_alive = !suspect.is_dead();
+        let address = suspect.ping(now);
+        self.has_new_death |= was_alive && suspect.is_dead();
+        address
     }
 
     /// Records a frame of any host. `sender` is set for ARP and NDP. Returns true if the rules must change.
     pub fn hear(&mut self, interface: &InterfaceName, sender: Option<(IpAddr, MacAddr)>, now: Timestamp) -> bool {
         let mut has_returned = false;
-        for (node, suspect) in self.suspects.iter_mut().filter(|(_, suspect)| suspect.target.interface == *interface) {
-            suspect.host_heard_at = Some(now);
+        for (node, suspect) in &mut self.suspects {
+            let Method::Probes(probes) = &mut suspect.method else { continue };
+            if probes.target.interface != *interface {
+                continue;
+            }
+
+            probes.host_heard_at = Some(now);
             if let Some((address, source)) = sender
-                && address == suspect.target.address
+                && address == probes.target.address
             {
-                has_returned |= suspect.is_dead();
-                suspect.hear_answer(source, now);
+                probes.mac = Some(source);
+                has_returned |= suspect.hear_answer(now);
                 self.answered.insert(node.clone());
             }
         }
         has_returned
+    }
+
+    /// Records the reply to a ping. [`DeadNodes::outages`] may change.
+    pub fn hear_reply(&mut self, sender: IpAddr, now: Timestamp) {
+        for suspect in self.suspects.values_mut().filter(|one| one.pings().is_some_and(|pings| pings.address == sender))
+        {
+            suspect.hear_answer(now);
+        }
     }
 
     /// The nodes that are dead, or whose pods are still avoided.
@@ -355,17 +550,35 @@ impl DeadNodes {
         self.suspects.iter().filter_map(|(node, suspect)| Some((node.clone(), suspect.outage()?))).collect()
     }
 
+    /// The nodes whose death this node would not notice, because they do not answer its pings.
+    #[must_use]
+    pub fn uncovered(&self) -> BTreeSet<NodeName> {
+        let is_uncovered = |one: &Suspect| one.pings().is_some_and(|pings| pings.is_covered == Some(false));
+        self.suspects.iter().filter(|(_, suspect)| is_uncovered(suspect)).map(|(node, _)| node.clone()).collect()
+    }
+
     /// The part of [`DeadNodes::outages`] that matters to this Service.
-    pub(super) fn outages_for(&self, service: &ServiceId) -> ServiceOutages<'_> {
-        let mut outages = ServiceOutages::default();
+    pub(super) fn outages_for(&self, one: &Candidate<'_>) -> ServiceOutages<'_> {
+        let (mut outages, mut pinged) = (ServiceOutages::default(), Vec::new());
         for (node, suspect) in &self.suspects {
-            let Some(pods) = suspect.services.get(service) else { continue };
-            if let Some(outage) = suspect.silence.outage {
-                outages.dead.insert(node, outage);
+            let Some(pods) = suspect.services.get(&one.service.id) else { continue };
+            let is_avoided = pods.are_avoided(suspect.is_dead());
+            if suspect.pings().is_none() {
+                outages.add(node, suspect.silence.outage, is_avoided);
+            } else if is_avoided {
+                pinged.push((node, suspect.silence.outage));
             }
-            if pods.are_avoided(suspect.is_dead()) {
-                outages.avoided.insert(node, suspect.silence.outage.unwrap_or(Outage::Over));
-            }
+        }
+
+        // If most nodes are silent, a filter or this node is the likely cause. To avoid only some of them could send
+        // more connections to a dead pod.
+        let answers = |node: &&NodeName| !outages.avoided.contains_key(node) && pinged.iter().all(|(of, _)| of != node);
+        let limit = (one.usable_nodes().filter(answers).count() + pinged.len()) / 2;
+        if pinged.len() > limit {
+            pinged.retain(|(_, outage)| outage.is_some());
+        }
+        if pinged.len() <= limit {
+            pinged.into_iter().for_each(|(node, outage)| outages.add(node, outage, true));
         }
         outages
     }
@@ -377,6 +590,17 @@ pub(super) struct ServiceOutages<'a> {
     pub(super) dead: BTreeMap<&'a NodeName, Outage>,
     /// The nodes to which kube-proxy may send new connections, and ironlb must not.
     pub(super) avoided: BTreeMap<&'a NodeName, Outage>,
+}
+
+impl<'a> ServiceOutages<'a> {
+    fn add(&mut self, node: &'a NodeName, outage: Option<Outage>, is_avoided: bool) {
+        if let Some(outage) = outage {
+            self.dead.insert(node, outage);
+        }
+        if is_avoided {
+            self.avoided.insert(node, outage.unwrap_or(Outage::Over));
+        }
+    }
 }
 
 fn last_hello(lost: &BTreeMap<InterfaceName, LostHellos>) -> u64 {

@@ -5,26 +5,34 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use ironlb_model::{IpFamily, Outage, Port, Rules, Timestamp};
+
+/// A pod that sends no reply for this long confirms the missing pings of its node. Chosen: most queries that a healthy pod
+/// got before the verdict have their reply by then.
+const CONFIRMED_AFTER: Duration = Duration::from_secs(1);
 
 /// The dead pods in the loaded rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObservedPods {
-    /// By vip, port and pod: the time from which a missing reply counts.
-    counts_from: BTreeMap<(IpAddr, Port, SocketAddr), Timestamp>,
+    /// By vip, port and pod: since when the kernel records its replies.
+    since: BTreeMap<(IpAddr, Port, SocketAddr), Timestamp>,
     spared_at: Timestamp,
     update_at: Option<Timestamp>,
 }
 
 impl ObservedPods {
-    /// Makes the outage short for each pod that was not observed for long enough. Call it before the rules are loaded.
+    /// Sets the outage of each pod by the time for which it was observed. Call it before the rules are loaded.
     pub fn spare_others(&mut self, rules: &mut BTreeMap<IpFamily, Rules>, now: Timestamp) {
         self.spared_at = now;
         for one in rules.values_mut().flat_map(|rules| &mut rules.pod_failover).flat_map(|all| &mut all.ports) {
             for (pod, outage) in &mut one.dead {
-                if self.counts_from.get(&(one.vip, one.port, *pod)).is_none_or(|from| now < *from) {
-                    *outage = Outage::Short;
+                let since = self.since.get(&(one.vip, one.port, *pod));
+                let is_observed = since.is_some_and(|since| now.since(*since) >= time_to_observe(*outage));
+                match (*outage, is_observed) {
+                    (Outage::Long, false) | (Outage::Unconfirmed, true) => *outage = Outage::Short,
+                    _ => {}
                 }
             }
         }
@@ -32,14 +40,17 @@ impl ObservedPods {
 
     /// Takes the rules that the kernel has accepted.
     pub fn set_loaded<'a>(&mut self, rules: impl Iterator<Item = &'a Rules>, now: Timestamp) {
-        let before = std::mem::take(&mut self.counts_from);
+        let before = std::mem::take(&mut self.since);
+        let mut ends = Vec::new();
         for one in rules.flat_map(|rules| &rules.pod_failover).flat_map(|all| &all.ports) {
-            for (pod, _) in &one.dead {
+            for (pod, outage) in &one.dead {
                 let key = (one.vip, one.port, *pod);
-                self.counts_from.insert(key, before.get(&key).copied().unwrap_or(now + Outage::LONG_AFTER));
+                let since = before.get(&key).copied().unwrap_or(now);
+                self.since.insert(key, since);
+                ends.push(since + time_to_observe(*outage));
             }
         }
-        self.update_at = self.counts_from.values().copied().filter(|from| *from > self.spared_at).min();
+        self.update_at = ends.into_iter().filter(|end| *end > self.spared_at).min();
     }
 
     /// When to load the rules without a new decision.
@@ -47,4 +58,8 @@ impl ObservedPods {
     pub fn update_at(&self) -> Option<Timestamp> {
         self.update_at
     }
+}
+
+fn time_to_observe(outage: Outage) -> Duration {
+    if outage == Outage::Unconfirmed { CONFIRMED_AFTER } else { Outage::LONG_AFTER }
 }

@@ -77,7 +77,7 @@ impl RulePlan {
 
         let mut affected = candidates(&inputs.vips_with_traffic());
         affected.retain(|one| {
-            let ServiceOutages { dead, avoided } = dead.outages_for(&one.service.id);
+            let ServiceOutages { dead, avoided } = dead.outages_for(one);
             !dead.is_empty() || !avoided.is_empty()
         });
         let contested = contested_ports(inputs.snapshot);
@@ -88,7 +88,7 @@ impl RulePlan {
 
             let mut ports = Vec::new();
             for one in within_limit(of_family.collect()) {
-                let outages = dead.outages_for(&one.service.id);
+                let outages = dead.outages_for(&one);
                 let mut of_service = one.ports(&outages, moved.contains(&one.vip));
                 of_service.retain(|port| !contested.contains(&(port.vip, port.port)));
                 if of_service.iter().any(|port| !port.living.is_empty()) {
@@ -115,6 +115,10 @@ impl<'a> Candidate<'a> {
         let pods = endpoints.targets().iter().flat_map(|slice| &slice.pods);
         let pods = pods.filter(|pod| pod.address.is_ipv4() == vip.is_ipv4()).take(MAX_PODS + 1).count();
         (1..=MAX_PODS).contains(&pods).then(|| Self { vip, service, endpoints, size: pods * service.ports.len() })
+    }
+
+    pub(super) fn usable_nodes(&self) -> impl Iterator<Item = &'a NodeName> + use<'a> {
+        self.endpoints.usable_nodes(IpFamily::of(self.vip))
     }
 
     /// The pods of a port in any state, each with the address and port to which a connection goes.

@@ -111,6 +111,10 @@ impl Findings {
         self.all.keys().filter(|(severity, ..)| *severity == wanted).count()
     }
 
+    fn has_only_info(&self) -> bool {
+        self.count(Severity::Info) == self.all.len()
+    }
+
     /// True if everything could be checked and there is no error. Warnings do not count.
     pub(crate) fn is_healthy(&self) -> bool {
         self.exit_code() == 0
@@ -137,7 +141,7 @@ impl Findings {
         let names = self.problems().join(", ");
         let warnings = counted(self.count(Severity::Warning), "warning");
         let (tone, text) = match self.exit_code() {
-            0 if self.all.is_empty() => (Tone::Good, "No errors found.".to_owned()),
+            0 if self.has_only_info() => (Tone::Good, "No errors found.".to_owned()),
             0 => (Tone::Warning, format!("No errors found. ironlb doctor shows {warnings}.")),
             NOT_KNOWN => (Tone::Warning, format!("Some checks were inconclusive ({names}). Run ironlb doctor.")),
             _ => (
@@ -150,7 +154,7 @@ impl Findings {
 
     pub(crate) fn text(&self) -> Screen {
         let mut screen = Screen::default();
-        self.show(&mut screen, Severity::Warning);
+        self.show(&mut screen, Severity::Info);
         screen
     }
 
@@ -163,6 +167,9 @@ impl Findings {
             let heading = format!("{} {name}: {}", severity.name().to_uppercase(), reason.summary());
             screen.paragraph(Tone::of(*severity), &heading);
             show_cases(screen, cases);
+            if fix.is_empty() {
+                continue;
+            }
 
             let mut fix = format!("  Fix: {fix}");
             if !reason.page().is_empty() {
@@ -179,7 +186,7 @@ impl Findings {
     fn show_result(&self, screen: &mut Screen, lowest: Severity) {
         let errors = self.count(Severity::Error);
         let warnings = self.count(Severity::Warning);
-        if self.all.is_empty() {
+        if self.has_only_info() {
             return screen.line(Tone::Good, "No errors found.");
         }
 
@@ -191,7 +198,7 @@ impl Findings {
             sentences.push("Some checks were inconclusive.".to_owned());
         }
         if warnings > 0 {
-            let place = if lowest == Severity::Warning { "above" } else { "in ironlb doctor" };
+            let place = if lowest >= Severity::Warning { "above" } else { "in ironlb doctor" };
             sentences.push(format!("Review {} {place}: clients may be affected.", counted(warnings, "warning")));
         }
         screen.line(if errors > 0 { Tone::Bad } else { Tone::Warning }, &sentences.join(" "));

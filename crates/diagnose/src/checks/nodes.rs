@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
 use ironlb_model::{DrainCause, Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport, is_same_lan};
 
-use crate::finding::{Findings, Installation, SpeakerDetails};
+use crate::finding::{Findings, Installation, ObjectFinding, SpeakerDetails};
 use crate::maintenance::{bgp_advice, layer2_advice};
 use crate::obstacle::is_selected;
 use crate::text::named;
@@ -23,7 +23,8 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         let Some(details) = ironlb.speakers.get(&report.node) else { continue };
         let node = object(&report.node);
         for (name, message) in &details.problems {
-            found.add_named(name, &node, message);
+            // Speakers have conditions only for what the user should know, so none is left out for its severity.
+            found.0.push(ObjectFinding::new(name, &node, message));
         }
         if !has_problem(details, Reason::MissingHellos) {
             check_lan_members(snapshot, report, found);

@@ -11,7 +11,7 @@ use std::net::{Shutdown, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
 use ironlb_model::{AddressRange, Hop, IpFamily, PathProbe, Pool, Port, Prefix, Rules, Transport};
-use ironlb_nftables::{Feature, LoadedTable, ProbeListener, RECEIVED, SENT, send_probe};
+use ironlb_nftables::{Feature, LoadedTable, PingSocket, ProbeListener, RECEIVED, SENT, send_probe};
 
 use self::site::{CLIENT, LAN_INDEX, PATIENCE, Site, echo};
 
@@ -32,6 +32,27 @@ fn wait_until(what: &str, mut is_true: impl FnMut() -> bool) {
     while !is_true() {
         assert!(start.elapsed() < PATIENCE, "never true: {what}");
         std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn a_ping_socket_gets_only_the_replies_to_its_own_pings() {
+    for site in sites() {
+        let open = |n, id| site.node(n).run(|| PingSocket::open(site.family, id)).unwrap();
+        let (mut own, mut other, mut remote) = (open(1, 7), open(1, 8), open(3, 7));
+        let mut senders = Vec::new();
+        // The reply to the other socket, and then a request with the same ID.
+        other.send(site.address(0, 3)).unwrap();
+        wait_until("the other socket has its reply", || other.replies().next().is_some());
+        remote.send(site.address(0, 1)).unwrap();
+        wait_until("the remote socket has its reply", || remote.replies().next().is_some());
+
+        own.send(site.address(0, 2)).unwrap();
+        wait_until("a reply", || {
+            senders.extend(own.replies());
+            !senders.is_empty()
+        });
+        assert_eq!(senders, [site.address(0, 2)]);
     }
 }
 

@@ -119,6 +119,7 @@ fn a_short_outage_moves_answered_udp_flows_only_on_port_53() {
             !site.node(1).sh(&format!("conntrack -L -p udp --src {} --sport {}", source.ip(), source.port())).is_empty()
         };
         for (pod, flows, outage, has_moved, expected) in [
+            (&dns, &dns_flows, Outage::Unconfirmed, true, [true, true, true]),
             (&dns, &dns_flows, Outage::Short, false, [false, false, true]),
             (&dns, &dns_flows, Outage::Long, false, [false, false, false]),
             (&other, &other_flows, Outage::Short, false, [true, true, true]),

@@ -1,5 +1,6 @@
 //! Node 0 owns the vip, and node 2 loses its hellos.
 
+mod pings;
 mod random;
 
 use std::net::SocketAddr;
@@ -46,6 +47,7 @@ struct Failure {
     answering: BTreeSet<IpAddr>,
     hellos_arrive: bool,
     probes: Vec<(Timestamp, IpAddr)>,
+    pings: Vec<(Timestamp, IpAddr)>,
 }
 
 impl Failure {
@@ -65,6 +67,7 @@ impl Failure {
             answering: BTreeSet::new(),
             hellos_arrive: true,
             probes: Vec::new(),
+            pings: Vec::new(),
         };
         this.put_slices("default", "s0", vec![web(0..3)]);
         this.lose(2, "eth0", 1, true);
@@ -102,6 +105,22 @@ impl Failure {
         plan.rules.remove(&IpFamily::V4).and_then(|rules| rules.pod_failover).map(|all| all.ports).unwrap_or_default()
     }
 
+    /// Sends the ping that is due, and loads the rules as the speaker's loop does.
+    fn ping(&mut self) {
+        if self.dead.ping_at().is_none_or(|at| at > self.now) {
+            return;
+        }
+        let before = self.dead.outages();
+        let to = self.dead.next_ping(self.now).unwrap();
+        self.pings.push((self.now, to));
+        if self.answering.contains(&to) {
+            self.dead.hear_reply(to, self.now);
+        }
+        if self.dead.outages() != before {
+            self.ports();
+        }
+    }
+
     /// Lets time pass, and returns the outage of node 2 in the rules.
     fn after(&mut self, millis: u64) -> Option<Outage> {
         self.ports();
@@ -117,7 +136,10 @@ impl Failure {
             if self.hellos_arrive {
                 self.dead.hear(&"eth0".into(), None, self.now);
             }
-            self.now = self.now + Duration::from_millis(50);
+            for _ in 0..10 {
+                self.ping();
+                self.now = self.now + Duration::from_millis(5);
+            }
         }
         let dead = self.ports().into_iter().flat_map(|port| port.dead);
         dead.filter(|(target, _)| *target == pod(2, 8080)).map(|(_, outage)| outage).next()
