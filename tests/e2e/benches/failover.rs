@@ -14,7 +14,7 @@ use ironlb_e2e::{runner, scenarios};
 use ironlb_lab::{Lifetime, Sandbox, sandbox};
 
 /// The scenarios that record durations, and one that must not change the leader.
-const SCENARIOS: [&str; 11] = [
+const SCENARIOS: [&str; 12] = [
     SLOW,
     "power-cut",
     "power-cut-without-api-server",
@@ -25,6 +25,7 @@ const SCENARIOS: [&str; 11] = [
     "leader-refused",
     "helm-upgrade",
     "bgp-routes",
+    "bgp-pod-failover",
     "bgp-disruptions",
 ];
 
@@ -35,7 +36,9 @@ fn limit(scenario: &str, what: &str) -> Option<u64> {
     Some(match (scenario, what) {
         // Three hellos are missing after 300 ms. The rest is for the probes to the kernel, the decision and the client.
         (_, "failover" | "outage") => 500,
-        // The same, and 200 ms for the rules that avoid the dead pod.
+        // The promise for nodes without hellos. Three pings are missing after at most 550 ms.
+        ("bgp-pod-failover", _) => 1_500,
+        // The same as a failover, and 200 ms for the rules that avoid the dead pod.
         (_, "last late TCP connection" | "last lost UDP query") => 700,
         // The leader needs an event, a decision and a write.
         (_, "two Services with one address") => 1_000,

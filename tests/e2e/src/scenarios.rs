@@ -188,6 +188,7 @@ pub fn routers() -> SitePlan {
             bgp_calm::SCENARIO,
             commands::SCENARIO,
             connections::pod_failover::WITH_FORWARD_DROP,
+            connections::pings::SCENARIO,
             connections::bgp::SCENARIO,
             bgp_disruptions::SCENARIO,
             monitoring::SCENARIO,

@@ -69,13 +69,18 @@ pub async fn spread(ns: &TestNamespace<'_>) -> Result<()> {
 /// Waits for a series of TCP connections and UDP queries of which none is late or lost. Chance can only delay
 /// such a series. With a dead pod among up to three, none has that luck.
 pub async fn all_are_answered(ns: &TestNamespace<'_>, vip: IpAddr) -> Result<()> {
+    all_are_answered_for(ns, &ns.cluster().site.netns(CLIENT), vip).await
+}
+
+/// Like [`all_are_answered`], for a client on another host.
+pub async fn all_are_answered_for(ns: &TestNamespace<'_>, client: &Netns, vip: IpAddr) -> Result<()> {
     const SERIES: usize = 100;
     const TIMEOUT: Duration = Duration::from_secs(3);
-    let (client, target) = (ns.cluster().site.netns(CLIENT), SocketAddr::new(vip, 80));
+    let target = SocketAddr::new(vip, 80);
     let [tcp_log, udp_log] = ["tcp.log", "udp.log"].map(|name| ns.cluster().record(&ns.record(name)));
     wait_for(PATIENCE, &format!("{SERIES} answers of {vip} in a row, by TCP and UDP"), || async {
-        let tcp = attempts(Probe::start(&client, target, &tcp_log, TIMEOUT)?, SERIES);
-        let udp = attempts(Probe::start_udp(INTERVAL, &client, (vip, QUERY_PORT).into(), &udp_log, TIMEOUT)?, SERIES);
+        let tcp = attempts(Probe::start(client, target, &tcp_log, TIMEOUT)?, SERIES);
+        let udp = attempts(Probe::start_udp(INTERVAL, client, (vip, QUERY_PORT).into(), &udp_log, TIMEOUT)?, SERIES);
         let (tcp, udp) = tokio::try_join!(tcp, udp)?;
         ensure!(tcp.failed() + udp.failed() == 0, "TCP {tcp}; UDP {udp}");
         Ok(Some(()))

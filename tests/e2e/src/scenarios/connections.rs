@@ -2,6 +2,7 @@
 
 pub mod bgp;
 pub mod layer2;
+pub mod pings;
 pub mod pod_failover;
 pub mod return_path;
 
@@ -151,6 +152,14 @@ async fn pod_on_every_node(ns: &TestNamespace<'_>) -> Result<()> {
         Ok((web::ready_pods(ns).await?.len() == nodes.len()).then_some(()))
     })
     .await
+}
+
+/// Adds or removes a firewall rule on a node.
+async fn drop_pings(ns: &TestNamespace<'_>, node: &str, is_on: bool) -> Result<()> {
+    let rule = if is_on { "icmp type echo-request drop;" } else { "" };
+    let chain = format!("chain in {{ type filter hook input priority 0; {rule} }}");
+    let script = format!("add table ip no-ping; delete table ip no-ping; table ip no-ping {{ {chain}; }}");
+    ns.cluster().site.node_named(node)?.netns().exec(&["nft", &script]).await.map(drop)
 }
 
 /// Creates a dual-stack Service, and returns its addresses. `more` is another line of its spec.

@@ -109,21 +109,24 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
 
 /// The number of faults so far that leave kube-proxy with an unreachable pod of this Service. Clients may then need to
 /// repeat a SYN.
-pub(crate) fn cut_off_pods(faults: &[Fault], service: usize, at: Duration) -> usize {
+fn cut_off_pods(faults: &[Fault], service: usize, at: Duration) -> usize {
     let is_cluster = may_be_cluster(faults, service);
     faults.iter().filter(|fault| is_cluster && fault.kind.action.cuts_pods() && fault.from < at + EARLY).count()
 }
 
 /// True if kube-proxy may choose an unreachable pod at this time, and pod failover cannot prevent that.
 ///
-/// The site has hellos only on the LAN of the clients. So speakers see a power cut, but no fault of the cluster link.
+/// Speakers see each power cut. They see no fault of the cluster link, because a node gets no pings while its hellos arrive
+/// on the LAN of the clients.
 pub(crate) fn may_get_dead_pod(faults: &[Fault], service: usize, at: Duration) -> bool {
     let seconds = Duration::from_secs;
     let is_during = |fault: &Fault, after| (fault.from.saturating_sub(EARLY)..fault.to + seconds(after)).contains(&at);
     let is_disturbed =
         faults.iter().any(|fault| fault.kind.action.disturbs_pod_failover() && is_during(fault, plan::AFTER_END));
     let is_unprotected = |fault: &Fault| {
-        if fault.kind.action != Action::Power || is_disturbed {
+        let keeps_pings = |other: &Fault| other.kind.scope == Scope::Worker || other.kind.action.keeps_pings();
+        let lacks_replies = fault.kind.scope == Scope::Worker && !faults.iter().all(keeps_pings);
+        if fault.kind.action != Action::Power || is_disturbed || lacks_replies {
             return is_during(fault, plan::AFTER_END);
         }
         // Without the API server, a node starts no pod, and it is avoided only for a while.
@@ -252,6 +255,8 @@ mod tests {
             (&["power-cut", "api-down"], 0, 150, false),
             (&["power-cut", "api-down"], 0, 175, true),
             (&["power-cut", "speaker-stall"], 0, 50, true),
+            (&["worker-power-cut", "api-down"], 2, 50, false),
+            (&["worker-power-cut", "upgrade"], 2, 50, true),
             (&["cluster-cable"], 0, 50, true),
             (&["cluster-cable"], 1, 50, false),
             (&["cluster-cable"], 0, 150, false),

@@ -147,7 +147,7 @@ async fn round(
     let mut broken: Vec<String> = recovered.err().iter().map(|error| format!("{error:#}")).collect();
     let (mut outages, mut retries, mut unprotected) = (vec![String::new(); faults.len()], 0, 0);
     for (service, (seen, client)) in seen.iter_mut().zip(clients).enumerate() {
-        let is_retry = |failure, at| failure == Failure::SynLost && judge::cut_off_pods(&faults, service, at) > 0;
+        let is_retry = |failure, at| failure == Failure::SynLost && judge::may_get_dead_pod(&faults, service, at);
         retries += add_attempts(&client.tcp, wall, seen, is_retry);
         let mut queries = Seen::default();
         unprotected +=
@@ -257,6 +257,7 @@ async fn nodes_of<'a>(ns: &TestNamespace<'a>, fault: &Fault) -> Result<Vec<&'a N
             let owner = all.iter().position(|node| shown.contains(node.name())).unwrap_or(0);
             vec![&all[(owner + fault.node) % all.len()]]
         }
+        Scope::Worker => cluster.site.nodes().iter().skip(all.len()).collect(),
         Scope::Leader => {
             let leader = release::leader(cluster).await?.context("no controller leads")?;
             vec![release::container(cluster, &leader).await?.0]

@@ -44,6 +44,8 @@ pub(crate) enum Scope {
     One,
     /// The node of the leading controller.
     Leader,
+    /// The node without a speaker. Only pings show its death.
+    Worker,
     All,
 }
 
@@ -106,7 +108,7 @@ pub(crate) struct Kind {
 
 /// The faults and their limits. `docs/high-availability.md` has the times without the margin for a busy machine.
 #[rustfmt::skip]
-pub(crate) const KINDS: [Kind; 29] = {
+pub(crate) const KINDS: [Kind; 30] = {
     use {Action::*, Nic::*, Limit::*, Scope::*};
     const fn row(name: &'static str, action: Action, scope: Scope, limits: [Limit; 4]) -> Kind {
         Kind { name, action, scope, limits }
@@ -115,6 +117,7 @@ pub(crate) const KINDS: [Kind; 29] = {
         //                                                         Layer 2           BGP
         //                                                         Cluster  Local    Cluster    Local
         row("power-cut",          Power,               One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
+        row("worker-power-cut",   Power,               Worker, [NOTHING; 4]),
         row("client-cable",       Unplug(Clients),     One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
         row("client-nic-mute",   Mute(Clients),       One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
         row("client-nic-deaf",   Deafen(Clients),     One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
@@ -164,6 +167,12 @@ impl Action {
     pub(crate) fn disturbs_pod_failover(self) -> bool {
         let is_link = matches!(self, Self::Unplug(_) | Self::Mute(_) | Self::Deafen(_) | Self::LoseFrames);
         is_link || self == Self::Stall("speaker")
+    }
+
+    /// True if each speaker keeps its earlier replies to pings. Without them, it cannot know that a worker is dead.
+    pub(crate) fn keeps_pings(self) -> bool {
+        let is_api = matches!(self, Self::BlockApiServer | Self::KillApiServer);
+        is_api || matches!(self, Self::Stall("controller") | Self::Kill("controller") | Self::RemoveLocalPod)
     }
 
     /// True if other speakers no longer get the hellos of the node.

@@ -1,7 +1,7 @@
 //! The site: its objects, its clients, and the commands for each fault.
 //!
 //! Three nodes have a second NIC, for the client `c1` and the router. Each has a speaker and a pod of the `Local`
-//! Services. A fourth node has no speaker and no faults. The `Cluster` Services have a pod on all four nodes.
+//! Services. A fourth node has no speaker, and can lose its power. The `Cluster` Services have a pod on all four nodes.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -232,7 +232,10 @@ pub(crate) async fn set(ns: &TestNamespace<'_>, action: Action, nodes: &[&Node],
     match action {
         Action::Power => {
             for node in nodes {
-                if is_on {
+                let has_speaker = self::nodes(cluster).iter().any(|other| other.name() == node.name());
+                if !has_speaker {
+                    if is_on { node.cut_power().await? } else { node.power_on().await? }
+                } else if is_on {
                     site.cable(&Site::second_port(node.name()), false)?;
                     node.cut_power().await?;
                     site.remove_interface(node.name())?;

@@ -111,10 +111,10 @@ async fn spread(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr) ->
 
 async fn node_dies(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     let cluster = ns.cluster();
-    let (victim, other) = (cluster.site.nodes().last().context("a node")?, cluster.site.node(1));
+    let victim = cluster.site.nodes().last().context("a node")?;
     console.step(&format!("The power of {} is cut", victim.name()));
-    console.print(&format!("The pods are moved to {}, so only a next hop is lost. Behind each router a client connects 100 times per second.", other.name()));
-    console.waiting("moving the pods", ns.move_web_to(other.name())).await.0?;
+    console.print("Each node has a pod, so one dies too. Behind each router a client connects 100 times per second.");
+    console.waiting("starting a pod on each node", web::spread(ns)).await.0?;
     let probes = RouterProbe::begin(ns, vip, "demo").await?;
     cluster.site.cable(victim.name(), false)?;
     let begun = SystemTime::now();
@@ -127,6 +127,9 @@ async fn node_dies(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr)
         let router = probe.router().name();
         console.fact(&format!("behind {router}: {}", probe.end(begun).await?.client));
     }
+    console.print(
+        "BFD has removed the next hop. kube-proxy still lists the dead pod, so the other nodes avoid it themselves.",
+    );
     let router = cluster.site.router(1);
     let output = router.netns().exec(&["ip", "route", "show", &vip.to_string()]).await?;
     console.command(&format!("ip route show {vip}   # on {}", router.name()), &output);

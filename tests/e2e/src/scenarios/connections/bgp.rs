@@ -8,7 +8,9 @@ use ironlb_lab::netns::CONTROL_PLANE;
 use ironlb_lab::wait_for;
 use serde_json::json;
 
-use super::{Clients, answer_ping_and_refuse_other_ports, answers_ping, connecting_gives, reports, service, upgrade};
+use super::{
+    Clients, answer_ping_and_refuse_other_ports, answers_ping, connecting_gives, drop_pings, reports, service, upgrade,
+};
 use crate::cluster::PATIENCE;
 use crate::fabric;
 use crate::long_connection::LongConnection;
@@ -21,13 +23,15 @@ use crate::scenarios::bgp_routes::pool;
 /// FRR.
 pub const SCENARIO: Scenario = Scenario {
     name: "bgp-connections",
-    shows: "open connections survive when a node leaves or joins the next hops, also behind a smaller MTU; unknown connections are reset; a dead node's pod costs a retry; unused ports and addresses are refused",
+    shows: "open connections survive when a node leaves or joins the next hops, also behind a smaller MTU; unknown connections are reset; the pod of a dead node that drops pings costs a retry; unused ports and addresses are refused",
     first_address: 18,
     run: |ns| Box::pin(run(ns)),
 };
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
-    let outcome = steps(ns).await;
+    // Without pod failover for this node, its death shows SYN retry.
+    drop_pings(ns, "n2", true).await?;
+    let outcome = steps(ns).await.and(drop_pings(ns, "n2", false).await);
     ns.kubectl(&["uncordon", "n1", "n2", "n3"]).await?;
     outcome
 }

@@ -113,7 +113,7 @@ async fn serve(ns: &TestNamespace<'_>) -> Result<[IpAddr; 2]> {
     Ok(vips)
 }
 
-async fn connection_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<LongConnection> {
+pub(super) async fn connection_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<LongConnection> {
     wait_for(PATIENCE, &format!("a connection through {vip} to {pod}"), || async {
         let mut connection = LongConnection::open(client, (vip, 80).into())?;
         Ok(connection.get("/")?.contains(pod).then_some(connection))
