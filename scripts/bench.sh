@@ -67,6 +67,9 @@ if ((EUID == 0)); then
     IRONLB_IMAGES=$PWD/image/bench bench failover || failed=1
     # Layer 2 with up to ten speakers, without kubelets.
     bench speakers || failed=1
+    for protocol in layer2 bgp; do
+        bench changes "$protocol" || failed=1
+    done
     # The load on the API server and the LAN. These figures have no limits; the test api_load asserts how they grow.
     for size in '10 bgp' '25 bgp' '50 bgp' '10 layer2' '25 layer2' '1 bgp --objects=999'; do
         read -ra arguments <<<"$size"

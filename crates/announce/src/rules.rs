@@ -23,6 +23,7 @@ pub use self::chosen_pods::ChosenPods;
 pub use self::dead_nodes::{DeadNodes, LostNodes};
 pub use self::observed_pods::ObservedPods;
 pub use self::paths::PathChecks;
+pub(crate) use self::pod_failover::has_pod_failover;
 pub use self::probes::NodeProbes;
 use self::ring::Rings;
 use crate::forwarding::other_proxy;
@@ -271,4 +272,4 @@ fn allowed_sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ironlb_host::clock::now;
-use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Settings, Snapshot, SpeakerSummary, Timestamp};
+use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Service, Settings, Snapshot, SpeakerSummary, Timestamp};
 use kube::Api;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -19,7 +19,7 @@ use crate::watch::contact::{Contact, Followed};
 use crate::watch::kind::{
     BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers, Summaries,
 };
-use crate::watch::store::Store;
+use crate::watch::store::{Matters, Store};
 use crate::watch::{Relist, Watch, freshness};
 
 /// Which kinds a process watches. Services, Eips and Nodes are always watched.
@@ -203,11 +203,11 @@ impl Stores {
             Watches { clients, is_trimmed: scope.is_trimmed, node, signal: &signal, tasks, started: Vec::new() };
         let speakers = watches.start(scope.speakers, own_speaker_or_all);
         let summaries: Watched<Summaries> = watches.start(scope.speakers, Selection::All);
-        let services = watches.start(true, Selection::All);
+        let services = watches.start_with(true, Selection::All, Box::new(service_matters));
         let eips = watches.start(true, Selection::All);
         let namespaces = watches.start(scope.namespaces, Selection::All);
         let nodes = watches.start(true, Selection::All);
-        let endpoints = watches.start(scope.endpoints, no_headless);
+        let endpoints = watches.start_with(scope.endpoints, no_headless, slice_matters(Arc::clone(&services.store)));
         let bgp_confs = watches.start(scope.bgp, Selection::All);
         let bgp_peers = watches.start(scope.bgp, Selection::All);
 
@@ -335,9 +335,8 @@ impl Stores {
         let found = self.openelb.as_ref().and_then(|detection| detection.found()).unwrap_or_default();
         let nodes = self.nodes.objects();
         let services = self.services.objects();
-        let mut endpoints = self.endpoints.view().merged();
-        // Speakers keep only Services with an address. The endpoints of others change often and matter to no decision.
-        endpoints.retain(|service, _| services.contains_key(service));
+        let with_address = services.values().filter(|service| service.addresses().next().is_some());
+        let endpoints = self.endpoints.view().merged_of(with_address.map(|service| &service.id));
 
         Some(Snapshot {
             openelb: found.openelb,
@@ -416,6 +415,20 @@ impl Stores {
     }
 }
 
+/// Of a ClusterIP Service, only the cluster IPs matter, because no other Service may get them.
+pub(crate) fn service_matters(change: [Option<&Service>; 2]) -> bool {
+    let [Some(old), Some(new)] = change else { return true };
+    !old.is_internal() || !new.is_internal() || old.cluster_addresses != new.cluster_addresses
+}
+
+/// A slice matters if its Service has an address.
+fn slice_matters(services: Arc<Store<Services>>) -> Matters<EndpointSlices> {
+    Box::new(move |change| {
+        let mut services = change.into_iter().flatten().filter_map(|slice| services.get(&slice.service));
+        services.any(|service| service.addresses().next().is_some())
+    })
+}
+
 /// Starts the watches of one process.
 struct Watches<'a> {
     clients: &'a Clients,
@@ -429,10 +442,15 @@ struct Watches<'a> {
 
 impl Watches<'_> {
     fn start<K: Kind>(&mut self, is_used: bool, selection: Selection<'_>) -> Watched<K> {
+        self.start_with(is_used, selection, Box::new(|_| true))
+    }
+
+    fn start_with<K: Kind>(&mut self, is_used: bool, selection: Selection<'_>, matters: Matters<K>) -> Watched<K> {
         if !is_used {
             return Watched::idle();
         }
-        let store = Store::new(self.signal.clone()).trimmed(self.is_trimmed).on_node(self.node.cloned());
+        let store =
+            Store::new(self.signal.clone()).trimmed(self.is_trimmed).on_node(self.node.cloned()).signaling(matters);
         let watched = Watched::start(self.clients, store, selection, self.tasks);
         self.started.push(Arc::<Store<K>>::clone(&watched.store));
         watched

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, LostNodes, ProxyAnswer, ProxyProbe, Snapshot, Step};
+use ironlb_announce::{Drain, Established, LostNodes, ProxyAnswer, ProxyProbe, Snapshot, Step, changes_rules};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
@@ -153,14 +153,14 @@ pub enum Event {
 /// One decision, with all that must be written because of it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision {
-    /// The objects.
+    /// The objects. The decision also holds for each later snapshot that [changes nothing](ironlb_announce::changes_decision).
     pub snapshot: Arc<Snapshot>,
     /// False if the objects may be out of date.
     pub is_current: bool,
     /// Set while the objects are out of date: when they were last current, also if that was in an earlier speaker.
     pub last_contact: Option<Timestamp>,
     /// The BGP plan, and the health checks for kube-proxy.
-    pub step: Step,
+    pub step: Arc<Step>,
     /// For each LAN: the other nodes whose hellos arrive.
     pub heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     /// The other nodes whose hellos have stopped on some LAN.
@@ -175,6 +175,21 @@ pub struct Decision {
     /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file
     /// and corrects no write of another process, because that may be the next speaker.
     pub kept: Option<(HandOver, Vec<HelloKey>)>,
+}
+
+impl Decision {
+    /// True if the nftables rules may differ from those for the `old` decision. See [`changes_rules`] for an exception.
+    #[must_use]
+    #[deny(unused_variables, reason = "a new field must be compared")]
+    pub fn changes_rules(&self, old: &Self) -> bool {
+        let Self { snapshot, is_current, last_contact, step, heard, lost, move_requests, report, runs_bgp: _, kept: _ } =
+            self;
+        let is_same = (is_current, last_contact) == (&old.is_current, &old.last_contact)
+            && (heard, lost, move_requests) == (&old.heard, &old.lost, &old.move_requests)
+            && report.shared == old.report.shared
+            && (Arc::ptr_eq(step, &old.step) || *step == old.step);
+        !is_same || changes_rules(&old.snapshot, snapshot)
+    }
 }
 
 /// What the Speaker object shows of the decisions.

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, Memory, Snapshot, Step, step};
+use ironlb_announce::{Boot, ExcludeLabel, Memory, Snapshot, Step, changes_decision, step};
 use ironlb_membership::{Config, Keys, Lan};
 use ironlb_model::{InterfaceName, Interfaces, Node, Taken, Timestamp, WallTime};
 
@@ -248,7 +248,9 @@ impl Speaker {
 
     /// Takes a snapshot from the watches, which ends the use of the kept one.
     fn set_listed_snapshot(&mut self, snapshot: Arc<Snapshot>) {
-        self.has_listed = true;
+        if !std::mem::replace(&mut self.has_listed, true) {
+            self.schedule_decision();
+        }
         self.kept_snapshot = None;
         if let Some(Staleness { since, until: None }) = self.staleness {
             self.staleness = Some(Staleness { since, until: Some(self.wall_time(self.now)) });
@@ -258,11 +260,17 @@ impl Speaker {
     }
 
     fn set_snapshot(&mut self, snapshot: Arc<Snapshot>) {
+        // During a planned move, the decision has a changed copy, which the worker does not replace.
+        let is_same = self.planned_moves.deadline().is_none()
+            && self.snapshot.as_ref().is_some_and(|old| !changes_decision(old, &snapshot, &self.config.node));
+
         self.correct_wrong_answers(&snapshot);
         self.snapshot = Some(snapshot);
         self.forget_removed_nodes();
         self.choose_keys();
-        self.schedule_decision();
+        if !is_same {
+            self.schedule_decision();
+        }
     }
 
     fn schedule_decision(&mut self) {
@@ -381,7 +389,7 @@ impl Speaker {
             snapshot,
             is_current: self.current_since.is_some(),
             last_contact: self.facts.last_contact,
-            step,
+            step: Arc::new(step),
             heard,
             lost: self.lost_nodes(),
             move_requests: self.planned_moves.requests.clone(),

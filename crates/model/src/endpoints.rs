@@ -182,6 +182,21 @@ impl Endpoints {
         self.usable_indexes(family).binary_search_by(|n| self.endpoints[*n].node.as_ref().cmp(&Some(node))).is_ok()
     }
 
+    /// True if both have usable endpoints on the same nodes, and ready ones in the same families.
+    #[must_use]
+    pub fn is_usable_like(&self, other: &Self) -> bool {
+        self.ready == other.ready && self.usable_places().eq(other.usable_places())
+    }
+
+    fn usable_places(&self) -> impl Iterator<Item = (IpFamily, &Option<NodeName>)> {
+        self.usable.iter().map(|n| (self.endpoints[*n].family, &self.endpoints[*n].node))
+    }
+
+    /// The nodes with an endpoint in any state, each once. This reads all endpoints.
+    pub fn nodes(&self) -> impl Iterator<Item = &NodeName> {
+        self.endpoints.chunk_by(|one, next| one.node == next.node).filter_map(|of_node| of_node[0].node.as_ref())
+    }
+
     /// True if this node has an endpoint in any state. A pod that accepts no new connection may still have open ones.
     #[must_use]
     pub fn any_on(&self, node: &NodeName) -> bool {

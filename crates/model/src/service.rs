@@ -328,6 +328,16 @@ impl Service {
         (self.assigned_at, self.created, &self.id).cmp(&(other.assigned_at, other.created, &other.id))
     }
 
+    /// True if the Service is no LoadBalancer, has only its cluster IPs, and has nothing that the controller must remove.
+    #[must_use]
+    pub fn is_internal(&self) -> bool {
+        let has_traces = self.record != Record::default()
+            || !self.conditions.is_empty()
+            || self.eip_label.is_some()
+            || self.has_openelb_finalizer;
+        !self.is_load_balancer && self.ingress.is_empty() && self.external_ips.is_empty() && !has_traces
+    }
+
     /// Keeps only the fields that speakers read, so that changes of the others cause no decision on the nodes. `None`
     /// if the Service has no address and no external IP.
     #[must_use]

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     BgpConf, BgpPeer, Eip, EipName, Endpoints, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
     Policy, Reported, Service, ServiceId, Settings, SpeakerReport,
@@ -15,15 +17,18 @@ use crate::{
 /// does not exist. A copy is cheap, because entries are shared.
 ///
 /// `R` is what the reader knows of each speaker. Speakers have only the [`SpeakerSummary`](crate::SpeakerSummary).
-#[derive(Debug, Clone, PartialEq, Default)]
+/// They keep a serialized snapshot on their node, without the parts that they do not need there.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Snapshot<R = SpeakerReport> {
     /// The settings of the command line.
+    #[serde(skip)]
     pub settings: Settings,
     /// Every Service. Addresses of other load balancers also count as taken.
     pub services: BTreeMap<ServiceId, Arc<Service>>,
     /// Every Eip.
     pub eips: BTreeMap<EipName, Arc<Eip>>,
     /// Every namespace (controller only).
+    #[serde(skip)]
     pub namespaces: BTreeMap<NamespaceName, Arc<Namespace>>,
     /// Every node.
     pub nodes: BTreeMap<NodeName, Arc<Node>>,
@@ -38,13 +43,16 @@ pub struct Snapshot<R = SpeakerReport> {
     /// The valid policy files, by the name of the ConfigMap.
     pub policies: BTreeMap<String, Arc<Policy>>,
     /// Mistakes in the objects, sorted.
+    #[serde(skip)]
     pub issues: Vec<Issue>,
     /// Parts of OpenELB that ironlb waits for, such as "Deployment openelb-system/openelb-controller". While there are
     /// any, ironlb allocates and announces nothing. Always empty after ironlb has taken over.
     pub openelb: Vec<String>,
     /// Parts of OpenELB that were found after ironlb had taken over (controller only). They withdraw no address.
+    #[serde(skip)]
     pub late_openelb: Vec<String>,
     /// Other load balancers in the cluster. Only the controller looks for all of them.
+    #[serde(skip)]
     pub other_load_balancers: Vec<OtherLoadBalancer>,
 }
 

@@ -12,10 +12,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use ironlb_announce::Snapshot;
-use ironlb_model::{
-    BgpConf, BgpPeer, Eip, EipName, Endpoints, Node, NodeName, Password, Policy, Service, ServiceId, Settings,
-    SpeakerSummary, Timestamp, fnv, seeded_fnv,
-};
+use ironlb_model::{Password, Settings, Timestamp, fnv, seeded_fnv};
 use ironlb_telemetry::fields;
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
@@ -43,18 +40,10 @@ struct Header<'a> {
     version: &'a str,
 }
 
-/// The parts of a snapshot that a speaker uses, without the settings of the command line.
+/// A snapshot, and what else a speaker needs without the API server.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct KeptSnapshot {
-    services: BTreeMap<ServiceId, Arc<Service>>,
-    eips: BTreeMap<EipName, Arc<Eip>>,
-    nodes: BTreeMap<NodeName, Arc<Node>>,
-    endpoints: BTreeMap<ServiceId, Arc<Endpoints>>,
-    speakers: BTreeMap<NodeName, Arc<SpeakerSummary>>,
-    bgp_confs: BTreeMap<String, Arc<BgpConf>>,
-    bgp_peers: BTreeMap<String, Arc<BgpPeer>>,
-    policies: BTreeMap<String, Arc<Policy>>,
-    openelb: Vec<String>,
+    objects: Arc<Snapshot>,
     /// The passwords of BgpPeers, by the name of the Secret and the key.
     passwords: BTreeMap<(String, String), String>,
     /// When the objects were last current. `None` while they are, but never in a snapshot that was read.
@@ -64,14 +53,14 @@ pub(crate) struct KeptSnapshot {
 impl std::fmt::Debug for KeptSnapshot {
     /// Without the passwords.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("KeptSnapshot").field("services", &self.services.len()).finish_non_exhaustive()
+        f.debug_struct("KeptSnapshot").field("services", &self.objects.services.len()).finish_non_exhaustive()
     }
 }
 
 impl KeptSnapshot {
-    /// `password` returns the password under a key of a Secret. The values are shared, not copied.
+    /// `password` returns the password under a key of a Secret.
     pub(crate) fn of(
-        snapshot: &Snapshot,
+        snapshot: &Arc<Snapshot>,
         last_contact: Option<Timestamp>,
         password: impl Fn(&str, &str) -> Option<Arc<str>>,
     ) -> Self {
@@ -84,19 +73,7 @@ impl KeptSnapshot {
             }
         }
 
-        Self {
-            services: snapshot.services.clone(),
-            eips: snapshot.eips.clone(),
-            nodes: snapshot.nodes.clone(),
-            endpoints: snapshot.endpoints.clone(),
-            speakers: snapshot.speakers.clone(),
-            bgp_confs: snapshot.bgp_confs.clone(),
-            bgp_peers: snapshot.bgp_peers.clone(),
-            policies: snapshot.policies.clone(),
-            openelb: snapshot.openelb.clone(),
-            passwords,
-            last_contact,
-        }
+        Self { objects: Arc::clone(snapshot), passwords, last_contact }
     }
 
     /// Reads the snapshot of the last speaker. Logs why if it cannot be used.
@@ -115,22 +92,7 @@ impl KeptSnapshot {
 
     /// The snapshot with the present settings.
     pub(crate) fn snapshot(&self, settings: &Settings) -> Snapshot {
-        Snapshot {
-            settings: settings.clone(),
-            services: self.services.clone(),
-            eips: self.eips.clone(),
-            namespaces: BTreeMap::new(),
-            nodes: self.nodes.clone(),
-            endpoints: self.endpoints.clone(),
-            speakers: self.speakers.clone(),
-            bgp_confs: self.bgp_confs.clone(),
-            bgp_peers: self.bgp_peers.clone(),
-            policies: self.policies.clone(),
-            issues: Vec::new(),
-            openelb: self.openelb.clone(),
-            late_openelb: Vec::new(),
-            other_load_balancers: Vec::new(),
-        }
+        Snapshot { settings: settings.clone(), ..Snapshot::clone(&self.objects) }
     }
 
     /// The password under a key of a Secret.

@@ -150,8 +150,11 @@ impl Loop {
                 }
             }
             Output::Probe(interface, addresses) => self.lans.probe(&interface, &addresses),
-            // The worker ends only with the process.
-            Output::Decided(decision) => _ = self.context.jobs.send(Job::Apply(decision)),
+            Output::Decided(decision) => {
+                self.context.metrics.count_decision();
+                // The worker ends only with the process.
+                let _ = self.context.jobs.send(Job::Apply(decision));
+            }
             Output::CloseBgp { keeps_routes } => _ = self.context.jobs.send(Job::CloseBgp { keeps_routes }),
             Output::TakeLock { asks } => {
                 self.lock = Lock::Taking(Box::pin(NodeLock::take(self.context.state.clone(), asks)));

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -36,6 +36,7 @@ pub fn metrics() -> Vec<Description> {
 #[derive(Debug)]
 struct OfMachine {
     notices: Mutex<BTreeMap<&'static str, u64>>,
+    decisions: AtomicU64,
     is_stale: AtomicBool,
     failovers: Histogram,
 }
@@ -45,6 +46,12 @@ static MACHINE: &[Metric<OfMachine>] = &[
         "ironlb_speaker_failover_seconds",
         "Duration of Layer 2 failovers to this node, from the loss of the owner to the first announcement.",
         |own, series| series.add_histogram(&own.failovers),
+    ),
+    Metric::counter(
+        "ironlb_speaker_decisions_total",
+        &[],
+        "Number of times that the speaker has computed what it announces.",
+        |own, series| series.add(&[], own.decisions.load(Ordering::Relaxed)),
     ),
     Metric::counter(
         "ironlb_speaker_membership_notices_total",
@@ -246,7 +253,12 @@ impl SpeakerMetrics {
     ) -> Self {
         // From 5 ms to 10 s.
         let failovers = Histogram::new(exponential_buckets(0.005, 2.0, 12));
-        let machine = Arc::new(OfMachine { notices: Mutex::default(), is_stale: AtomicBool::default(), failovers });
+        let machine = Arc::new(OfMachine {
+            notices: Mutex::default(),
+            decisions: AtomicU64::default(),
+            is_stale: AtomicBool::default(),
+            failovers,
+        });
         let this = Self { machine: Arc::clone(&machine), worker: Arc::default() };
         metrics.add(MACHINE, move || Arc::clone(&machine));
 
@@ -277,6 +289,10 @@ impl SpeakerMetrics {
 
     pub(crate) fn count_notice(&self, notice: &Notice) {
         *locked(&self.machine.notices).entry(notice.category()).or_default() += 1;
+    }
+
+    pub(crate) fn count_decision(&self) {
+        self.machine.decisions.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn record_failover(&self, after: Duration) {

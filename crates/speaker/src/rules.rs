@@ -147,6 +147,8 @@ struct Channels {
 struct RulesLoop {
     settings: RuleSettings,
     channels: Channels,
+    /// What the loaded rules follow from. Each other input loads the rules by itself.
+    loaded_for: Option<(Arc<Decision>, Arc<Interfaces>)>,
     proxy: watch::Receiver<ProxySettings>,
     /// See [`kube_proxy::follow_last_change`].
     proxy_change: watch::Receiver<Option<Duration>>,
@@ -180,6 +182,7 @@ impl RulesLoop {
         Self {
             settings,
             channels,
+            loaded_for: None,
             proxy,
             proxy_change,
             tables: Tables::new(id),
@@ -230,10 +233,17 @@ impl RulesLoop {
     }
 
     async fn on_decision(&mut self) {
-        let announces = self.channels.decisions.borrow().is_some();
-        if announces {
+        let decision = self.channels.decisions.borrow().clone();
+        let loaded_for = self.loaded_for.take();
+        if let Some(decision) = decision {
             self.remove_at = None;
-            self.load_rules().await;
+            let interfaces = Arc::clone(&self.channels.interfaces.borrow());
+            let is_loaded = loaded_for.is_some_and(|(old, known)| known == interfaces && !decision.changes_rules(&old));
+            if is_loaded && !self.dead_nodes.follows_pods() && !self.chosen_pods.follows_pods() {
+                self.loaded_for = Some((decision, interfaces));
+            } else {
+                self.load_rules().await;
+            }
         } else {
             self.remove_at = Some(clock::now() + KEPT_FOR);
             self.routing.stand_by();
@@ -384,6 +394,7 @@ impl RulesLoop {
 
         self.record_loaded_rules(&plan, proxy);
         self.nodes_to_probe = plan.probed;
+        self.loaded_for = Some((decision, interfaces));
     }
 
     fn record_loaded_rules(&mut self, plan: &RulePlan, proxy: ProxySettings) {

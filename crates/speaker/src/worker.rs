@@ -4,7 +4,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ironlb_announce::{BadReturnPath, KernelPaths, Snapshot};
+use ironlb_announce::{BadReturnPath, KernelPaths, Snapshot, changes_decision};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
@@ -63,6 +63,8 @@ struct Worker {
     started: WallTime,
     routes: Routes,
     aggregates: Aggregates,
+    /// The last snapshot that the machine has got.
+    snapshot: Option<Arc<Snapshot>>,
     /// `None` while this speaker does not announce.
     decision: Option<Arc<Decision>>,
     /// Set while the kernel of this node answers for vips, with the time of its discovery.
@@ -82,6 +84,7 @@ pub(crate) async fn run(context: Context) {
         started: clock::wall_time(),
         routes: Routes::default(),
         aggregates: Aggregates::default(),
+        snapshot: None,
         decision: None,
         kernel_answers: None,
         return_path: None,
@@ -157,12 +160,19 @@ impl Worker {
         let facts = self.local_facts(stale_since, last_contact);
         let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();
 
+        self.snapshot.clone_from(&snapshot);
+
         // A send fails if the loop has ended, and `run` learns that from the jobs.
         if let Some(snapshot) = snapshot {
             let input = if is_listed { Input::Snapshot(snapshot) } else { Input::KeptSnapshot(snapshot) };
             let _ = self.context.to_machine.send(input).await;
         }
         let _ = self.context.to_machine.send(Input::Facts(facts)).await;
+
+        // Most changes cause no decision: the address of a pod, a password, the state of a session, an edited Speaker.
+        if let Some(decision) = self.decision.clone() {
+            self.apply(decision);
+        }
         now + pause
     }
 
@@ -201,10 +211,26 @@ impl Worker {
         }
     }
 
-    /// Applies a decision, except for its answers in Layer 2.
+    /// The decision with the newest snapshot, unless that needs a decision of its own.
+    fn with_newest_pods(&self, decision: Arc<Decision>) -> Arc<Decision> {
+        match &self.snapshot {
+            Some(newest)
+                if !Arc::ptr_eq(newest, &decision.snapshot)
+                    && !changes_decision(&decision.snapshot, newest, &self.context.node) =>
+            {
+                Arc::new(Decision { snapshot: Arc::clone(newest), ..Decision::clone(&decision) })
+            }
+            _ => decision,
+        }
+    }
+
+    /// Applies a decision, except for its answers in Layer 2. Each slow step is skipped if its inputs are the same.
     fn apply(&mut self, decision: Arc<Decision>) {
+        let decision = self.with_newest_pods(decision);
         let Context { node, stores, kept, bgp, kube_proxy, rules, .. } = &mut self.context;
-        rules.decision.send_replace(Some(Arc::clone(&decision)));
+        if self.decision.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &decision)) {
+            rules.decision.send_replace(Some(Arc::clone(&decision)));
+        }
         let Decision { snapshot, step, runs_bgp, .. } = &*decision;
 
         let was_booting = self.decision.as_ref().is_some_and(|last| last.report.shared.bgp.booting);
@@ -222,7 +248,7 @@ impl Worker {
                 (Err(error), Some(kept)) => kept.password(name, key).ok_or(error),
                 (result, _) => result,
             };
-            bgp.apply(&step.announcements.bgp, snapshot, node, &passwords);
+            bgp.apply(step, snapshot, node, &passwords);
         }
         kube_proxy.ask(step.probes.clone());
 

@@ -6,6 +6,7 @@
 
 #![forbid(unsafe_code)]
 
+mod changes;
 mod cluster;
 mod costs;
 pub mod failover;
@@ -17,6 +18,7 @@ mod stand_ins;
 mod stopwatch;
 mod table;
 
+pub use changes::Change;
 pub use cluster::{Cluster, newcomer, settled};
 pub use costs::Costs;
 pub use many_nodes::{Incident, ManyNodes};

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::costs::Meter;
 use crate::site::node;
 use crate::stand_ins::{add_copy_of_first_node, answer_as_kube_proxy};
-use crate::{Costs, Process, Site, service};
+use crate::{Change, Costs, Process, Site, service};
 
 /// The number of Services of each protocol.
 const SERVICES: usize = 10;
@@ -86,6 +86,15 @@ impl ManyNodes {
         for number in 0..nodes {
             add_copy_of_first_node(&self.client, number).await?;
         }
+        self.wait_until_quiet().await.map(drop)
+    }
+
+    /// Adds the Services of [`Change`], and others until this many are announced. The site must have one protocol.
+    pub async fn add_changing_services(&self, total: usize) -> Result<()> {
+        let eip = &self.protocols[0];
+        let others = (SERVICES + 2..total).flat_map(|n| service(&format!("{eip}-{n}"), eip, &["IPv4"], None));
+        self.site.create(Change::objects(eip).into_iter().chain(others).collect()).await?;
+        self.wait_for_services("True", total).await?;
         self.wait_until_quiet().await.map(drop)
     }
 
@@ -175,7 +184,8 @@ impl ManyNodes {
         Ok(())
     }
 
-    async fn wait_until_quiet(&self) -> Result<Costs> {
+    /// Waits until no status is written.
+    pub async fn wait_until_quiet(&self) -> Result<Costs> {
         let mut last = self.meter.read(&self.site).await?;
         let deadline = last.time + PATIENCE;
         loop {
@@ -192,10 +202,10 @@ impl ManyNodes {
 
 fn configuration(protocol: &str) -> Vec<Value> {
     if protocol == "layer2" {
-        return vec![object("Eip", protocol, &json!({"address": "172.20.64.0/24", "protocol": protocol}))];
+        return vec![object("Eip", protocol, &json!({"address": "172.20.64.0/20", "protocol": protocol}))];
     }
     vec![
-        object("Eip", protocol, &json!({"address": "172.22.0.0/24"})),
+        object("Eip", protocol, &json!({"address": "172.22.0.0/20"})),
         object("BgpConf", "default", &json!({"as": 65000})),
         object("BgpPeer", "router", &json!({"conf": {"peerAs": 65001, "neighborAddress": "192.168.0.241"}})),
     ]

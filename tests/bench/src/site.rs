@@ -156,7 +156,8 @@ impl Site {
         Ok(())
     }
 
-    fn state_of(&self, number: u8) -> PathBuf {
+    /// The state directory of a speaker.
+    pub fn state_of(&self, number: u8) -> PathBuf {
         self.server.directory().join(format!("state-n{number}"))
     }
 

@@ -19,17 +19,25 @@ use crate::site::node;
 /// Half as often as a speaker, and in time for the controller.
 const RENEW_INTERVAL: Duration = Duration::from_secs(20);
 
-/// Answers the requests of a speaker for the health and the mode of kube-proxy.
+/// For the one Service with the policy `Local`.
+pub(crate) const HEALTH_CHECK_PORT: u16 = 30_256;
+
+const CONFIGURATION: &str = r#"{"kubeproxy.config.k8s.io": {"nftables": {"masqueradeBit": 14}}}"#;
+
+/// Answers the requests of a speaker for the health and the settings of kube-proxy.
 pub(crate) fn answer_as_kube_proxy(host: &Netns) -> Result<()> {
-    for port in [10249, 10256] {
+    for port in [10249, 10256, HEALTH_CHECK_PORT] {
         let listener = host.run(|| TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))??;
         listener.set_nonblocking(true)?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
         tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
                 // The speaker repeats a request that fails.
-                let _ = stream.read(&mut [0; 1024]).await;
-                let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nnftables").await;
+                let mut request = [0; 1024];
+                let _ = stream.read(&mut request).await;
+                let body = if request.starts_with(b"GET /configz") { CONFIGURATION } else { "nftables" };
+                let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+                let _ = stream.write_all(response.as_bytes()).await;
             }
         });
     }

@@ -164,7 +164,7 @@ fn vips_by_router(fabric: &Fabric) -> BTreeMap<String, BTreeSet<IpAddr>> {
         assert!(plan.vips.values().all(|route| route.withdraw_at.is_none()), "nothing was advertised before");
         for (name, established) in &view.established {
             let router = established.router.id.to_string();
-            let routes = plan.routes(name, Some(established.local_address), &fabric.snapshot, &view.node);
+            let routes = plan.routes(name, Some(established.local_address), &fabric.snapshot.nodes, &view.node);
             let vips = routes.keys().map(|key| Prefix::addr(&key.prefix));
             let carried = vips.filter(|vip| established.families.contains(&IpFamily::of(*vip)));
             vips_by_router.entry(router).or_default().extend(carried);
@@ -199,7 +199,7 @@ proptest! {
             });
             prop_assert_eq!((both.layer2, both.candidacies, both.withheld), (layer2.layer2, layer2.candidacies, layer2.withheld));
             for (peer, session) in &view.established {
-                let routes = |plan: &crate::BgpPlan| plan.routes(peer, Some(session.local_address), &fabric.snapshot, &view.node);
+                let routes = |plan: &crate::BgpPlan| plan.routes(peer, Some(session.local_address), &fabric.snapshot.nodes, &view.node);
                 prop_assert_eq!(routes(&both.bgp), routes(&bgp.bgp));
             }
             prop_assert_eq!(both.report.bgp, bgp.report.bgp);

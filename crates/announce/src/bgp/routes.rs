@@ -13,7 +13,7 @@ use super::advertised::VipRoute;
 use super::identity::{address, fnv32, has_next_hop};
 use super::sessions::SessionSpec;
 use super::{as_path, policy};
-use crate::{BgpPlan, Snapshot};
+use crate::BgpPlan;
 
 /// The link bandwidth of a route for each endpoint behind it, in bytes per second: 1 Mbit/s, so that routers that print
 /// the bandwidth print the number of endpoints. Chosen: only the proportion between nodes matters.
@@ -137,12 +137,18 @@ impl BgpPlan {
     /// The routes do not depend on what the session negotiates. So the first UPDATEs are correct at once. `bgp-proto`
     /// removes the paths that the peer does not accept. `local` is our address of the connection, if there is one.
     #[must_use]
-    pub fn routes(&self, peer: &str, local: Option<IpAddr>, snapshot: &Snapshot, own: &NodeName) -> Routes {
+    pub fn routes(
+        &self,
+        peer: &str,
+        local: Option<IpAddr>,
+        nodes: &BTreeMap<NodeName, Arc<Node>>,
+        own: &NodeName,
+    ) -> Routes {
         let mut routes = Routes::new();
         let Some(session) = self.sessions.get(peer) else {
             return routes;
         };
-        let node = snapshot.nodes.get(own).map(Arc::as_ref);
+        let node = nodes.get(own).map(Arc::as_ref);
         let mut export = Export::new(self, session, local, node);
 
         for (vip, route) in self.vips.iter().filter(|(_, route)| route.eip.routes.allows(peer)) {
@@ -159,7 +165,7 @@ impl BgpPlan {
 
             // With ADD-PATH, the peer also gets paths to the nodes that have no session with it.
             if settings.add_path_send > 1 {
-                let others = route.others.intersection(&session.unselected).filter_map(|name| snapshot.nodes.get(name));
+                let others = route.others.intersection(&session.unselected).filter_map(|name| nodes.get(name));
                 let next_hops = others.filter_map(|other| other.next_hop(family));
                 for next_hop in next_hops.take(usize::from(settings.add_path_send).saturating_sub(1)) {
                     let key = RouteKey { prefix, path_id: path_id(next_hop) };

@@ -331,7 +331,7 @@ fn vip_is_advertised_with_graceful_shutdown_before_withdrawal() {
 /// The routes of the first node for `leaf1`.
 fn routes_for_leaf(snapshot: &Snapshot) -> Vec<(String, RouteAttributes)> {
     let plan = decide_for(snapshot, &view(0, 3), &mut Memory::default(), at(1)).bgp;
-    let routes = plan.routes("leaf1", Some(ip("10.255.0.1")), snapshot, &node_name(0));
+    let routes = plan.routes("leaf1", Some(ip("10.255.0.1")), &snapshot.nodes, &node_name(0));
     routes.into_iter().map(|(key, attributes)| (key.prefix.to_string(), Arc::unwrap_or_clone(attributes))).collect()
 }
 
@@ -364,7 +364,7 @@ fn router_on_the_node_gets_no_loopback_address_as_next_hop() {
         let export = Chain { statements: vec![sets], default: Disposition::Accept };
         snapshot.policies.insert("export".to_owned(), Arc::new(Policy { import: Chain::default(), export }));
         let plan = decide_for(&snapshot, &view(0, 1), &mut Memory::default(), at(1)).bgp;
-        let routes = plan.routes("leaf1", Some(ip("127.0.0.1")), &snapshot, &node_name(0));
+        let routes = plan.routes("leaf1", Some(ip("127.0.0.1")), &snapshot.nodes, &node_name(0));
         assert_eq!(routes.values().map(|route| route.next_hop).collect::<Vec<_>>(), [NextHop::Own], "{address:?}");
     }
     edit_node(&mut snapshot, 0, |node| node.addresses = vec![ip("127.0.0.1")]);
@@ -490,7 +490,7 @@ fn route_before_withdrawal_has_graceful_shutdown() {
     decide_for(&snapshot, &view, &mut memory, at(1));
     edit_node(&mut snapshot, 0, |node| node.drain = Some(DrainCause::Annotation));
     let plan = decide_for(&snapshot, &view, &mut memory, at(2)).bgp;
-    let routes = plan.routes("leaf1", None, &snapshot, &node_name(0));
+    let routes = plan.routes("leaf1", None, &snapshot.nodes, &node_name(0));
     let attributes = routes.values().next().unwrap();
     assert_eq!((attributes.local_pref, attributes.communities.clone()), (Some(0), [GRACEFUL_SHUTDOWN].into()));
 }
@@ -773,7 +773,7 @@ fn a_drained_node_lowers_the_preference_of_a_route_that_it_must_keep() {
             edit_service(&mut site, "s0", |service| service.traffic_policy = policy);
             edit_node(&mut site, 0, |node| (node.cordoned, node.drain) = (true, drain));
             let plan = decide_for(&site, &view(0, 2), &mut Memory::default(), at(1)).bgp;
-            let route = plan.routes("leaf1", None, &site, &node_name(0)).into_values().next().unwrap();
+            let route = plan.routes("leaf1", None, &site.nodes, &node_name(0)).into_values().next().unwrap();
             let found = (route.as_path.len(), route.local_pref, route.communities.contains(&GRACEFUL_SHUTDOWN));
             assert_eq!(found, expected, "{policy:?} {drain:?}");
         }
@@ -839,7 +839,7 @@ fn node_without_its_cluster_link_lowers_the_preference_of_routes_to_other_nodes_
         put_endpoints(&mut snapshot, "s0", pods);
         let view = LocalView { faults: [(node_name(0), Health { carrier, ..Health::default() })].into(), ..view(0, 2) };
         let plan = decide_for(&snapshot, &view, &mut Memory::default(), at(1)).bgp;
-        let route = plan.routes("leaf1", None, &snapshot, &view.node).into_values().next().unwrap();
+        let route = plan.routes("leaf1", None, &snapshot.nodes, &view.node).into_values().next().unwrap();
         let found = (route.as_path.len(), route.local_pref, route.communities.contains(&GRACEFUL_SHUTDOWN));
         assert_eq!(
             found,

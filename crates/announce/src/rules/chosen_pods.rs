@@ -54,6 +54,12 @@ impl ChosenPods {
         }
     }
 
+    /// True if [`ChosenPods::add_removed`] needs each change of a pod.
+    #[must_use]
+    pub fn follows_pods(&self) -> bool {
+        !self.forget_at.is_empty()
+    }
+
     /// The remembered pods that the snapshot lists as ready.
     fn ready_pods(&self, inputs: &RuleInputs<'_>) -> BTreeSet<(IpAddr, Port, SocketAddr)> {
         let ports: BTreeSet<(IpAddr, Port)> = self.forget_at.keys().map(|(vip, port, _)| (*vip, *port)).collect();

@@ -550,6 +550,12 @@ impl DeadNodes {
         self.suspects.iter().filter_map(|(node, suspect)| Some((node.clone(), suspect.outage()?))).collect()
     }
 
+    /// True if [`DeadNodes::update`] needs each change of a pod.
+    #[must_use]
+    pub fn follows_pods(&self) -> bool {
+        self.suspects.values().any(|suspect| !suspect.services.is_empty())
+    }
+
     /// The nodes whose death this node would not notice, because they do not answer its pings.
     #[must_use]
     pub fn uncovered(&self) -> BTreeSet<NodeName> {

@@ -57,6 +57,11 @@ pub(super) fn pods_on<'a>(node: &NodeName, candidates: &[Candidate<'a>]) -> Pods
     by_service
 }
 
+/// True if this node could choose among these pods instead of kube-proxy.
+pub(crate) fn has_pod_failover(vip: IpAddr, service: &Service, endpoints: &Endpoints) -> bool {
+    Candidate::new(vip, service, endpoints).is_some()
+}
+
 pub(super) fn candidates<'a>(vips: &[Vip<'a>]) -> Vec<Candidate<'a>> {
     let mut candidates = Vec::new();
     for vip in vips {

@@ -15,8 +15,8 @@ use crate::site::{
 use crate::{LocalView, step};
 
 /// What node 0 knows. All nodes forward.
-struct Node0 {
-    site: Snapshot,
+pub(crate) struct Node0 {
+    pub(crate) site: Snapshot,
     view: LocalView,
     is_current: bool,
     proxy: ProxyMode,
@@ -41,7 +41,7 @@ impl Node0 {
         Self { site, view, is_current: true, proxy: ProxyMode::Netfilter, probes: NodeProbes::default() }
     }
 
-    fn bgp(nodes: u32) -> Self {
+    pub(crate) fn bgp(nodes: u32) -> Self {
         let mut this = Self::layer2(nodes);
         this.view.owners.clear();
         edit_eip(&mut this.site, |eip| eip.announcement = Announcement::Bgp);
@@ -57,7 +57,7 @@ impl Node0 {
         this
     }
 
-    fn report(&mut self, node: u32) -> &mut ironlb_model::SpeakerSummary {
+    pub(crate) fn report(&mut self, node: u32) -> &mut ironlb_model::SpeakerSummary {
         Arc::make_mut(self.site.speakers.get_mut(&node_name(node)).unwrap())
     }
 
@@ -66,11 +66,11 @@ impl Node0 {
         put_endpoints(&mut self.site, "s0", pods);
     }
 
-    fn step(&self) -> Step {
+    pub(crate) fn step(&self) -> Step {
         step(&self.site, &self.view, &mut Memory::default(), Timestamp::ZERO)
     }
 
-    fn plan(&self) -> RulePlan {
+    pub(crate) fn plan(&self) -> RulePlan {
         self.inputs(&self.step()).plan()
     }
 

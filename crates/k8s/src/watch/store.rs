@@ -26,10 +26,14 @@ pub struct Store<K: Kind> {
     /// The node of the speaker that has this store.
     node: Option<NodeName>,
     signal: Signal,
+    matters: Matters<K>,
     /// Wakes the watch.
     doubted: Signal,
     counters: WatchCounters,
 }
+
+/// True if the change of a value from the first to the second must raise the signal. `None` is a missing object.
+pub(crate) type Matters<K> = Box<dyn Fn([Option<&<K as Kind>::Value>; 2]) -> bool + Send + Sync>;
 
 struct Contents<K: Kind> {
     objects: BTreeMap<K::Key, Arc<K::Value>>,
@@ -95,6 +99,7 @@ impl<K: Kind> Store<K> {
             is_trimmed: false,
             node: None,
             signal,
+            matters: Box::new(|_| true),
             doubted: Signal::default(),
             counters: WatchCounters::default(),
         }
@@ -103,6 +108,11 @@ impl<K: Kind> Store<K> {
     /// Trims all later values if `is_trimmed`.
     pub(crate) fn trimmed(self, is_trimmed: bool) -> Self {
         Self { is_trimmed, ..self }
+    }
+
+    /// Stores all later changes, but raises the signal only for those that matter.
+    pub(crate) fn signaling(self, matters: Matters<K>) -> Self {
+        Self { matters, ..self }
     }
 
     /// Keeps the parts of all later objects that the speaker of this node writes.
@@ -239,7 +249,7 @@ impl<K: Kind> Store<K> {
         }
     }
 
-    /// Stores or removes one object, and raises the signal if anything changed.
+    /// Stores or removes one object, and raises the signal if anything that matters has changed.
     pub(crate) fn apply(&self, reading: Reading<K>, version: ResourceVersion) {
         let Reading { key, value, issues, uid, of_node: node_status } = self.trim(reading);
         let own_status = self.status_if_own(node_status);
@@ -260,10 +270,12 @@ impl<K: Kind> Store<K> {
             Some(status) => contents.own.insert(key.clone(), status),
             None => contents.own.remove(&key),
         };
-        let issues_changed = contents.put(key, value, issues, uid);
+        let issues_changed = contents.put(key, value.clone(), issues, uid);
         drop(contents);
 
-        self.count_and_notify(value_changed || issues_changed || own_status_changed);
+        // The value is stored first. If it begins to matter later, the snapshot of that change has it.
+        let value_matters = value_changed && (self.matters)([before.as_deref(), value.as_deref()]);
+        self.count_and_notify(value_matters || issues_changed || own_status_changed);
     }
 
     pub(crate) fn delete(&self, key: K::Key, version: ResourceVersion) {

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{BgpPlan, Established, Snapshot};
+use ironlb_announce::{BgpPlan, Established, Snapshot, Step};
 use ironlb_bgp::{Bgp, Leave, SessionStatus, Setup, Status};
 use ironlb_bgp_proto::State;
-use ironlb_model::{NodeName, Routes};
+use ironlb_model::{Node, NodeName, Routes};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -21,7 +21,10 @@ pub(crate) struct BgpSessions {
     changes: watch::Receiver<u64>,
     /// The last setup that the driver received.
     setup: Setup,
-    routes: BTreeMap<String, Arc<Routes>>,
+    /// The routes of each session, and the local address for which they were made.
+    routes: BTreeMap<String, (Arc<Routes>, Option<IpAddr>)>,
+    /// The other inputs of `routes`.
+    exported: Option<(Arc<Step>, BTreeMap<NodeName, Arc<Node>>)>,
     /// Sessions that are not configured, and why.
     unmet: BTreeMap<String, Unmet>,
     /// The last status that [`BgpSessions::changed`] read. No other function may update it, or a change would not wake
@@ -39,6 +42,7 @@ impl BgpSessions {
             bgp,
             setup: Setup::default(),
             routes: BTreeMap::new(),
+            exported: None,
             unmet: BTreeMap::new(),
         }
     }
@@ -75,7 +79,8 @@ impl BgpSessions {
         }
     }
 
-    pub(crate) fn apply(&mut self, plan: &BgpPlan, snapshot: &Snapshot, own: &NodeName, passwords: Passwords<'_>) {
+    pub(crate) fn apply(&mut self, step: &Arc<Step>, snapshot: &Snapshot, own: &NodeName, passwords: Passwords<'_>) {
+        let plan = &step.announcements.bgp;
         let node = snapshot.nodes.get(own).map(Arc::as_ref);
         let Wanted { setup, unmet } = wanted(plan, node, passwords, &self.seen);
         for (name, error) in unmet.iter().filter(|(name, error)| self.unmet.get(*name) != Some(error)) {
@@ -84,14 +89,26 @@ impl BgpSessions {
         self.unmet = unmet;
 
         self.routes.retain(|name, _| setup.sessions.contains_key(name));
+        let is_exported = self.exported.take().is_some_and(|(old, nodes)| {
+            nodes == snapshot.nodes && (Arc::ptr_eq(&old, step) || old.announcements.bgp == *plan)
+        });
+        self.exported = Some((Arc::clone(step), snapshot.nodes.clone()));
+
         // Routes first: a session only starts when it has its routes.
         for name in setup.sessions.keys() {
-            let routes = plan.routes(name, self.local_address(name), snapshot, own);
-            if self.routes.get(name).is_none_or(|sent| **sent != routes) {
-                let routes = Arc::new(routes);
-                self.bgp.advertise(name, Arc::clone(&routes));
-                self.routes.insert(name.clone(), routes);
+            let (local, sent) = (self.local_address(name), self.routes.get(name));
+            if is_exported && sent.is_some_and(|(_, for_address)| *for_address == local) {
+                continue;
             }
+            let routes = Arc::new(plan.routes(name, local, &snapshot.nodes, own));
+            let routes = match sent {
+                Some((sent, _)) if *sent == routes => Arc::clone(sent),
+                _ => {
+                    self.bgp.advertise(name, Arc::clone(&routes));
+                    routes
+                }
+            };
+            self.routes.insert(name.clone(), (routes, local));
         }
 
         if setup != self.setup {

@@ -1,6 +1,6 @@
 use ironlb_model::{
-    Chain, Disposition, DrainCause, IngressAddress, IpFamily, MatchOption, Pattern, Peering, PrefixRange, RouteAction,
-    RouteCondition, Selector, SetOption, Statement, TrafficPolicy,
+    BgpPeer, Chain, Disposition, DrainCause, IngressAddress, IpFamily, MatchOption, Pattern, Peering, Policy,
+    PrefixRange, RouteAction, RouteCondition, Selector, SetOption, Statement, TrafficPolicy,
 };
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -67,7 +67,9 @@ fn everything(nodes: u32, services: u32, number: u32) -> Snapshot {
 
 fn kept(nodes: u32, services: u32, number: u32) -> KeptSnapshot {
     let all = everything(nodes, services, number);
-    KeptSnapshot::of(&all, Some(Timestamp::from_millis(1000)), |secret, key| Some(format!("{secret}/{key}").into()))
+    KeptSnapshot::of(&Arc::new(all), Some(Timestamp::from_millis(1000)), |secret, key| {
+        Some(format!("{secret}/{key}").into())
+    })
 }
 
 proptest! {

@@ -51,6 +51,35 @@ async fn list_replaces_everything_at_once_and_shares_unchanged_values() {
     assert!(!is_raised(&signal).await, "the same list in another order changes nothing");
 }
 
+#[tokio::test]
+async fn only_the_cluster_ips_of_a_cluster_ip_service_matter() {
+    let rows = [
+        (json!({"spec": {"clusterIPs": ["10.96.0.9"], "ports": [{"port": 81}], "selector": {"a": "b"}}}), false),
+        (json!({"spec": {"clusterIPs": ["10.96.0.9", "fd00::9"]}}), true),
+        (json!({"spec": {"clusterIPs": ["10.96.0.9"], "externalIPs": ["192.0.2.1"]}}), true),
+        (json!({"spec": {"clusterIPs": ["10.96.0.9"], "type": "LoadBalancer"}}), true),
+        (
+            json!({"spec": {"clusterIPs": ["10.96.0.9"]}, "status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}}),
+            true,
+        ),
+    ];
+    for (mut edited, matters) in rows {
+        let signal = Signal::default();
+        let store: Store<Services> = Store::new(signal.clone()).signaling(Box::new(crate::stores::service_matters));
+        let metadata = |version: &str| json!({"name": "web", "namespace": "default", "resourceVersion": version});
+        store.apply(
+            reading(json!({"metadata": metadata("1"), "spec": {"clusterIPs": ["10.96.0.9"]}})),
+            ResourceVersion(1),
+        );
+        assert!(is_raised(&signal).await);
+
+        edited["metadata"] = metadata("2");
+        store.apply(reading(edited.clone()), ResourceVersion(2));
+        assert_eq!(is_raised(&signal).await, matters, "{edited}");
+        assert_eq!(store.get(&ironlb_model::ServiceId::new("default", "web")).unwrap().version, ResourceVersion(2));
+    }
+}
+
 #[test]
 fn unchanged_values_are_shared_before_the_list_is_complete() {
     let store: Store<Nodes> = Store::new(Signal::default());

@@ -44,7 +44,8 @@ impl Cluster {
             let is_free = self.node(node).routes.session.is_none_or(|other| other == pid);
             let decision = process.decision.as_ref().filter(|decision| process.is_running && decision.runs_bgp);
             let Some(decision) = decision.filter(|_| is_connected && is_free) else { continue };
-            let routes = decision.step.announcements.bgp.routes(PEER, None, &decision.snapshot, &site::node_name(node));
+            let routes =
+                decision.step.announcements.bgp.routes(PEER, None, &decision.snapshot.nodes, &site::node_name(node));
             let paths =
                 routes.into_iter().map(|(key, attributes)| (key.prefix.addr(), attributes.as_path.len())).collect();
             self.node_mut(node).routes = Routes { paths, session: Some(pid), expire_at: now + HOLD_TIME };

@@ -35,11 +35,14 @@ fn own() -> NodeName {
     site::node_name(0)
 }
 
-fn plan(snapshot: &Snapshot) -> BgpPlan {
+fn decided(snapshot: &Snapshot) -> Step {
     let candidates = (0..3).map(site::node_name).collect();
     let view = LocalView { candidates, ..LocalView::new(own()) };
-    let step = step(snapshot, &view, &mut Memory::default(), Timestamp::ZERO + Duration::from_secs(100));
-    step.announcements.bgp
+    step(snapshot, &view, &mut Memory::default(), Timestamp::ZERO + Duration::from_secs(100))
+}
+
+fn plan(snapshot: &Snapshot) -> BgpPlan {
+    decided(snapshot).announcements.bgp
 }
 
 fn no_password(name: &str, key: &str) -> Result<Arc<str>, String> {
@@ -122,7 +125,7 @@ fn speaker_without_sessions_does_not_listen() {
 }
 
 fn routes_of(snapshot: &Snapshot) -> Routes {
-    plan(snapshot).routes("leaf", None, snapshot, &own())
+    plan(snapshot).routes("leaf", None, &snapshot.nodes, &own())
 }
 
 #[test]
@@ -308,14 +311,19 @@ async fn speaker_that_ends_names_itself_as_the_cause() {
         .values_mut()
         .flat_map(|conf| &mut Arc::make_mut(conf).local_config)
         .for_each(|own| own.listen_port = None);
-    let (plan, mut sessions) = (plan(&snapshot), BgpSessions::start(1, false));
+    let (step, mut sessions) = (Arc::new(decided(&snapshot)), BgpSessions::start(1, false));
     let error = |sessions: &BgpSessions| {
-        sessions.facts(&plan).speaker(&BgpReport::default(), Duration::ZERO).sessions?.pop()?.last_error
+        sessions
+            .facts(&step.announcements.bgp)
+            .speaker(&BgpReport::default(), Duration::ZERO)
+            .sessions?
+            .pop()?
+            .last_error
     };
-    sessions.apply(&plan, &snapshot, &own(), &no_password);
+    sessions.apply(&step, &snapshot, &own(), &no_password);
     sessions.leave(Leave::ForRestart).await;
     assert_eq!(error(&sessions).as_deref(), Some("the speaker has exited"));
-    sessions.apply(&plan, &snapshot, &own(), &no_password);
+    sessions.apply(&step, &snapshot, &own(), &no_password);
     assert_eq!(error(&sessions), None);
 }
 

@@ -1,0 +1,103 @@
+//! Which differences between two snapshots matter. Pods come and go all day, and most of them change no decision.
+//!
+//! Only endpoints have parts that are ignored. A property test compares the decisions on both snapshots.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ironlb_model::{Endpoints, IpFamily, NodeName, PodKey, Service, TrafficPolicy};
+
+use crate::Snapshot;
+use crate::rules::has_pod_failover;
+
+/// True if [`step`](crate::step()) on this node may have another result for the new snapshot.
+#[must_use]
+pub fn changes_decision(old: &Snapshot, new: &Snapshot, node: &NodeName) -> bool {
+    let Some(changed) = changed_endpoints(old, new) else { return true };
+
+    // The weight of a route counts the pods on this node, and a pod of two Services once.
+    let mut with_other_pods = BTreeSet::new();
+    for Change { service, old, new } in changed {
+        for vip in service.addresses() {
+            let [old, new] =
+                [old, new].map(|all| all.usable_pods(node, IpFamily::of(vip)).collect::<BTreeSet<PodKey>>());
+            if old.len() != new.len() && service.traffic_policy == TrafficPolicy::Local {
+                return true;
+            }
+            if old != new {
+                with_other_pods.insert(vip);
+            }
+        }
+    }
+    is_any_shared(with_other_pods, new)
+}
+
+/// True if [`RuleInputs::plan`](crate::RuleInputs::plan) or the nodes that get pings may differ for the new snapshot.
+/// While a node is dead, the rules also need each change of a pod.
+#[must_use]
+pub fn changes_rules(old: &Snapshot, new: &Snapshot) -> bool {
+    let Some(changed) = changed_endpoints(old, new) else { return true };
+    changed.into_iter().any(|Change { service, old, new }| {
+        // A pod that is not usable can still have connections.
+        let changes_ring = service.traffic_policy == TrafficPolicy::Local && !old.nodes().eq(new.nodes());
+        let changes_pings = |vip| has_pod_failover(vip, service, old) != has_pod_failover(vip, service, new);
+        changes_ring || service.addresses().any(changes_pings)
+    })
+}
+
+/// Other endpoints of a Service, which are usable on the same nodes.
+struct Change<'a> {
+    service: &'a Service,
+    old: &'a Endpoints,
+    new: &'a Endpoints,
+}
+
+/// `None` if the snapshots differ in more than that.
+#[deny(unused_variables, reason = "a new field must be compared")]
+fn changed_endpoints<'a>(old: &'a Snapshot, new: &'a Snapshot) -> Option<Vec<Change<'a>>> {
+    let Snapshot {
+        settings,
+        services,
+        eips,
+        namespaces,
+        nodes,
+        endpoints,
+        speakers,
+        bgp_confs,
+        bgp_peers,
+        policies,
+        issues,
+        openelb,
+        late_openelb,
+        other_load_balancers,
+    } = new;
+    // Unchanged objects share their allocation, so these comparisons read only keys and pointers.
+    let is_same = (speakers, nodes, eips, services) == (&old.speakers, &old.nodes, &old.eips, &old.services)
+        && (bgp_confs, bgp_peers, policies) == (&old.bgp_confs, &old.bgp_peers, &old.policies)
+        && (settings, namespaces, issues) == (&old.settings, &old.namespaces, &old.issues)
+        && (openelb, late_openelb, other_load_balancers)
+            == (&old.openelb, &old.late_openelb, &old.other_load_balancers);
+    if !is_same || endpoints.len() != old.endpoints.len() {
+        return None;
+    }
+
+    let mut changed = Vec::new();
+    for ((old_id, old), (id, new)) in old.endpoints.iter().zip(endpoints) {
+        if old_id != id || !(Arc::ptr_eq(old, new) || old.is_usable_like(new)) {
+            return None;
+        }
+        if !Arc::ptr_eq(old, new) {
+            changed.push(Change { service: services.get(id)?, old, new });
+        }
+    }
+    Some(changed)
+}
+
+fn is_any_shared(vips: BTreeSet<IpAddr>, snapshot: &Snapshot) -> bool {
+    let addresses = snapshot.services.values().flat_map(|service| service.addresses());
+    !vips.is_empty() && addresses.filter(|address| vips.contains(address)).count() > vips.len()
+}
+
+#[cfg(test)]
+mod tests;
