@@ -6,4 +6,4 @@ type: application
 version: 0.1.0
 appVersion: "0.1.0"
 kubeVersion: ">=1.23.0-0"
-keywords: [loadbalancer, bare-metal, arp, layer2, openelb]
+keywords: [loadbalancer, bare-metal, arp, layer2, bgp, openelb]

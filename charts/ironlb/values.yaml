@@ -82,6 +82,8 @@ openshift:
 controller:
   # The number of controller replicas. One is the leader, and the others are on standby.
   replicas: 2
+  # Adds a PodDisruptionBudget with `maxUnavailable: 1`.
+  podDisruptionBudget: false
   # Address and port of /metrics for Prometheus. Leave empty to disable metrics.
   metricsAddress: ":7487"
   # Additional command-line arguments.

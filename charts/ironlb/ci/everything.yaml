@@ -26,6 +26,7 @@ bgpPeers:
 logFormat: text
 controller:
   replicas: 1
+  podDisruptionBudget: true
   extraArgs: [--conflict-quarantine=60s]
   extraEnv: [{name: KUBERNETES_SERVICE_HOST, value: 192.0.2.1}]
   affinity:

@@ -84,3 +84,18 @@ spec:
                   matchLabels:
                     {{- include "ironlb.selectorLabels" $labels | nindent 20 }}
         {{- end }}
+{{- if .Values.controller.podDisruptionBudget }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: ironlb-controller
+  namespace: {{ .Release.Namespace }}
+  {{- include "ironlb.metadata" $labels | nindent 2 }}
+spec:
+  # Not minAvailable, which would block each drain with one replica.
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "ironlb.selectorLabels" $labels | nindent 6 }}
+{{- end }}

@@ -52,6 +52,7 @@ pub mod objects_with_faults;
 pub mod other_load_balancer;
 pub mod owner_cut_off;
 pub mod permissions;
+pub mod pilot;
 pub mod plain_manifest;
 pub mod power_cut;
 pub mod processes_in_pods;
@@ -212,6 +213,7 @@ pub fn two_nodes() -> SitePlan {
             survives_slow_server::SCENARIO,
             with_metallb::SCENARIO,
             from_metallb::SCENARIO,
+            pilot::SCENARIO,
             helm_uninstall::SCENARIO,
             chart_objects::SCENARIO,
             gitops::SCENARIO,

@@ -193,7 +193,7 @@ async fn create_state(guide: &Guide<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn write_status(ns: &TestNamespace<'_>, name: &str, ingress: &Value) -> Result<()> {
+pub(super) async fn write_status(ns: &TestNamespace<'_>, name: &str, ingress: &Value) -> Result<()> {
     let patch = json!({"status": {"loadBalancer": {"ingress": ingress}}}).to_string();
     let options = ["--subresource=status", "--field-manager=controller", "--type=merge", "--patch", &patch];
     ns.kubectl(&[["patch", "service", name].as_slice(), &options].concat()).await.map(drop)

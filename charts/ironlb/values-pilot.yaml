@@ -1,0 +1,20 @@
+# A pilot beside MetalLB (docs/other-load-balancers.md). Set eips.pilot.spec.address to a range that is in no pool of MetalLB.
+
+# ironlb serves only the Services that have its class or its annotation.
+serviceSelection: annotated
+
+eips:
+  pilot:
+    spec: {protocol: layer2}
+
+controller:
+  # No pod is preempted for the pilot.
+  priorityClassName: ""
+
+speaker:
+  priorityClassName: ""
+  nodeSelector: {ironlb.io/pilot: "true"}
+  # Without NET_ADMIN: no nftables rules, no changes of conntrack, and a cordon moves no address.
+  nftables: {enabled: false}
+  # Without SYS_NICE.
+  realtime: false
