@@ -49,6 +49,12 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
         installation.mode = Some(Mode::Frr);
     }
 
+    if installation.mode == Some(Mode::FrrK8s) {
+        let text = "MetalLB uses frr-k8s, which keeps its sessions and routes after a speaker has stopped: follow the \
+            paragraphs \"With frr-k8s\" in docs/migration-from-metallb.md";
+        notes.add(Level::Remark, None, text.to_owned());
+    }
+
     let mut written = convert_pools(&pools, &peers, &installation, cluster);
     written.extend(convert_peers(&pools, &peers, &profiles, &installation, cluster));
     let passwords: BTreeMap<String, Password> = peers.iter().filter_map(Peer::password).collect();

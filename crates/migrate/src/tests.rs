@@ -381,6 +381,8 @@ fn peers_keep_the_defaults_of_their_mode() {
         assert_eq!(spec(&converted, "BgpPeer", "r"), parsed(&wanted), "{mode} {version} {given}");
         assert_eq!(spec(&converted, "BgpConf", "default"), json!({"as": 1, "listenPort": -1}));
         assert_notes(&format!("{mode} {version} {given}"), &converted, Level::Loss, losses);
+        let names_steps = converted.notes.iter().any(|note| note.to_string().contains("With frr-k8s"));
+        assert_eq!(names_steps, mode == "frr-k8s", "{mode}");
     }
 }
 
