@@ -150,7 +150,7 @@ reasons! {
             "After the maintenance, remove the annotation `ironlb.io/drain` or the taint from the Node.";
         RebootNotSafe: Warning, "A cordoned or drained node still announces addresses or serves open connections.",
             "Before you reboot the node, follow the instructions in the message.",
-            "connections.md#before-you-reboot-a-node";
+            "maintain-a-node.md";
         OtherNodePreferred: Info, "This node does not announce the address, because another node does.", "";
         InterfaceNotFound: Error, "The node has no interface on which it can answer for the address.",
             "Set `spec.interface` of the Eip to an interface that `kubectl get speakers -o yaml` lists. Or remove the \

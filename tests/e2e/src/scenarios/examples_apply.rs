@@ -38,10 +38,11 @@ enum Serves {
 }
 
 /// The Services of the examples, with their expected addresses.
-const SERVICES: [(&str, [u8; 4], Serves); 12] = [
+const SERVICES: [(&str, [u8; 4], Serves); 13] = [
     ("node-proxy", [192, 168, 0, 56], Serves::NoPods),
     ("web", [192, 168, 0, 91], Serves::AllPods),
     ("web-fixed", [192, 168, 0, 100], Serves::AllPods),
+    ("web-field", [192, 168, 0, 99], Serves::AllPods),
     ("web-openelb", [192, 168, 0, 108], Serves::AllPods),
     ("web-vip", [192, 168, 0, 101], Serves::AllPods),
     ("web-automatic", [192, 168, 0, 111], Serves::AllPods),

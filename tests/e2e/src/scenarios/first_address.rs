@@ -44,10 +44,5 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
     let vip = ns.address_of("web").await?;
     ensure!(vip == ns.vip(0), "the lowest free address is {}, not {vip}", ns.vip(0));
-    web::answers_come_from_all(ns, vip, 1).await?;
-
-    ns.apply(readme.block_after("A Service can also", "yaml")?).await?;
-    let fixed = ns.address_of("web-fixed").await?;
-    ensure!(fixed == ns.vip(9), "loadBalancerIP is {}, not {fixed}", ns.vip(9));
-    web::answers_come_from_all(ns, fixed, 1).await.map(drop)
+    web::answers_come_from_all(ns, vip, 1).await.map(drop)
 }
