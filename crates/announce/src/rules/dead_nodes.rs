@@ -220,6 +220,10 @@ impl Suspect {
         if let Method::Pings(pings) = &self.method { Some(pings) } else { None }
     }
 
+    fn is_uncovered(&self) -> bool {
+        self.pings().is_some_and(|pings| pings.is_covered == Some(false))
+    }
+
     fn is_dead(&self) -> bool {
         self.silence.outage.is_some()
     }
@@ -230,10 +234,13 @@ impl Suspect {
     }
 
     /// The time between two probes that are not urgent.
-    fn period(&self) -> Duration {
+    fn period(&self, now: Timestamp) -> Duration {
         let (period, is_useful) = match &self.method {
             Method::Probes(probes) => (probes.target.period, self.services.values().any(Pods::any_ready)),
-            Method::Pings(pings) => (pings.period, pings.is_covered == Some(true) || self.silence.missed < MISSED),
+            Method::Pings(pings) => (
+                pings.period.saturating_mul(1 << pings.doublings(now)),
+                pings.is_covered == Some(true) || self.silence.missed < MISSED,
+            ),
         };
         period.saturating_mul(if is_useful { 1 } else { RARER })
     }
@@ -249,12 +256,12 @@ impl Suspect {
         self.services.retain(|_, pods| !pods.listed.is_empty() || pods.avoided_until.is_some());
 
         // A pod may have become ready.
-        self.probe_at = self.probe_at.map(|at| at.min(now + self.period()));
+        self.probe_at = self.probe_at.map(|at| at.min(now + self.period(now)));
     }
 
     /// The addresses to probe now, each with the destination of its frame.
     fn probe(&mut self, now: Timestamp) -> Vec<(InterfaceName, IpAddr, MacAddr)> {
-        let period = self.period();
+        let period = self.period(now);
         let Method::Probes(Probes { target, mac, host_heard_at, .. }) = &mut self.method else { return Vec::new() };
         let is_silent = self.silence.probed_at.is_some();
         self.silence.count_probe(*host_heard_at);
@@ -318,7 +325,7 @@ impl Suspect {
         }
 
         self.silence.probed_at = Some(now);
-        self.probe_at = Some(now + if self.awaits_reply() { pings::REPLY_WITHIN } else { self.period() });
+        self.probe_at = Some(now + if self.awaits_reply() { pings::REPLY_WITHIN } else { self.period(now) });
         Some(address)
     }
 
@@ -333,7 +340,7 @@ impl Suspect {
             }
         }
 
-        let period = self.period();
+        let period = self.period(now);
         match &mut self.method {
             // Other frames of the node do not delay the next probe.
             _ if silence == Silence::default() => {}
@@ -342,9 +349,8 @@ impl Suspect {
                 // A strict rate limit lets a single ping pass now and then.
                 if silence.missed == 0 {
                     pings.is_covered = Some(true);
-                }
-                if was_dead && !silence.is_long(now) {
-                    pings.add_false_alarm(now);
+                } else if !silence.is_long(now) {
+                    pings.add_loss(now);
                 }
                 self.probe_at = silence.probed_at.map(|at| at + period);
             }
@@ -559,8 +565,7 @@ impl DeadNodes {
     /// The nodes whose death this node would not notice, because they do not answer its pings.
     #[must_use]
     pub fn uncovered(&self) -> BTreeSet<NodeName> {
-        let is_uncovered = |one: &Suspect| one.pings().is_some_and(|pings| pings.is_covered == Some(false));
-        self.suspects.iter().filter(|(_, suspect)| is_uncovered(suspect)).map(|(node, _)| node.clone()).collect()
+        self.suspects.iter().filter(|(_, suspect)| suspect.is_uncovered()).map(|(node, _)| node.clone()).collect()
     }
 
     /// The part of [`DeadNodes::outages`] that matters to this Service.
@@ -577,9 +582,13 @@ impl DeadNodes {
         }
 
         // If most nodes are silent, a filter or this node is the likely cause. To avoid only some of them could send
-        // more connections to a dead pod.
-        let answers = |node: &&NodeName| !outages.avoided.contains_key(node) && pinged.iter().all(|(of, _)| of != node);
-        let limit = (one.usable_nodes().filter(answers).count() + pinged.len()) / 2;
+        // more connections to a dead pod. A node that is not covered is silent too, because it may be the dead one.
+        let is_left = |node: &&NodeName| !outages.avoided.contains_key(node) && pinged.iter().all(|(of, _)| of != node);
+        let (uncovered, answering): (Vec<_>, Vec<_>) = one
+            .usable_nodes()
+            .filter(is_left)
+            .partition(|node| self.suspects.get(*node).is_some_and(Suspect::is_uncovered));
+        let limit = ((answering.len() + uncovered.len() + pinged.len()) / 2).saturating_sub(uncovered.len());
         if pinged.len() > limit {
             pinged.retain(|(_, outage)| outage.is_some());
         }

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use ironlb_model::{IpFamily, Outage, Port, Rules, Timestamp};
 
-/// A pod that sends no reply for this long confirms the missing pings of its node. Chosen: most queries that a healthy pod
-/// got before the verdict have their reply by then.
-const CONFIRMED_AFTER: Duration = Duration::from_secs(1);
+/// A pod that sends no reply for this long confirms the missing pings of its node. Chosen: a DNS client waits that long
+/// (`resolv.conf`), so no query that a healthy pod got before the verdict loses its reply.
+const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
 
 /// The dead pods in the loaded rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

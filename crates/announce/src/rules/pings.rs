@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Node, NodeName, Timestamp};
+use ironlb_model::{IpFamily, Node, NodeName, Timestamp, Transport};
 
 use super::{RuleInputs, pod_failover};
 use crate::WithholdCause;
@@ -28,11 +28,11 @@ pub(super) const EVER: Duration = Duration::from_millis(10);
 /// A Service with pods on more nodes causes no pings. Chosen: one node then has under 2 % of its connections.
 const MAX_NODES: usize = 50;
 
-/// The most times that false alarms double the missing replies of a verdict. Chosen: 48 pings, in 5 s.
+/// The most doublings after losses. Chosen: a ping every 4 s, and a verdict after 48 pings, in 5 s.
 const MAX_DOUBLINGS: u32 = 4;
 
-/// False alarms are forgotten after this time without one. Chosen: a rate limit then causes few verdicts in an hour.
-const FORGOTTEN_AFTER: Duration = Duration::from_mins(10);
+/// Each such time without a loss takes back one doubling. Chosen: a rate limit is then seldom reached.
+const HALVED_AFTER: Duration = Duration::from_mins(2);
 
 /// A verdict ends after this time in which Kubernetes has contradicted it. Chosen: twice the time in which a dead node
 /// becomes NotReady.
@@ -43,29 +43,32 @@ const GIVEN_UP_AFTER: Duration = Duration::from_mins(2);
 pub(super) struct Pings {
     /// The node's InternalIP.
     pub(super) address: IpAddr,
+    /// The time between two pings without losses.
     pub(super) period: Duration,
     /// True once the node has answered a ping at the first attempt. Only then can silence mean its death. `None` until
     /// the first pings have a result.
     pub(super) is_covered: Option<bool>,
-    /// The number of recent verdicts that a reply has soon ended, and the time of the last one.
-    false_alarms: (u32, Timestamp),
+    /// The doublings at the last loss, and its time.
+    last_loss: (u32, Timestamp),
     /// Set while there is a verdict, and current watches show the Node as Ready.
     pub(super) given_up_at: Option<Timestamp>,
 }
 
 impl Pings {
     pub(super) fn new(address: IpAddr, period: Duration) -> Self {
-        Self { address, period, is_covered: None, false_alarms: (0, Timestamp::ZERO), given_up_at: None }
+        Self { address, period, is_covered: None, last_loss: (0, Timestamp::ZERO), given_up_at: None }
     }
 
-    /// How often the missing replies of a verdict are doubled. So a rate limit or a lossy link causes few verdicts.
+    /// How often the period and the missing replies of a verdict are doubled. So a rate limit or a lossy link causes
+    /// few verdicts, and the rate limit has room for the pings of others.
     pub(super) fn doublings(&self, now: Timestamp) -> u32 {
-        let (count, last) = self.false_alarms;
-        if now.since(last) < FORGOTTEN_AFTER { count } else { 0 }
+        let (count, at) = self.last_loss;
+        count.saturating_sub(u32::try_from(now.since(at).as_secs() / HALVED_AFTER.as_secs()).unwrap_or(u32::MAX))
     }
 
-    pub(super) fn add_false_alarm(&mut self, now: Timestamp) {
-        self.false_alarms = (MAX_DOUBLINGS.min(self.doublings(now) + 1), now);
+    /// Records that the node has answered again after a few missing replies.
+    pub(super) fn add_loss(&mut self, now: Timestamp) {
+        self.last_loss = (MAX_DOUBLINGS.min(self.doublings(now) + 1), now);
     }
 
     /// Returns true if the verdict must end. The node is then not covered.
@@ -87,7 +90,8 @@ impl RuleInputs<'_> {
 
         let mut all = BTreeSet::new();
         for one in pod_failover::candidates(&vips) {
-            if (2..=MAX_NODES).contains(&one.usable_nodes().count()) {
+            let has_ports = one.service.ports.iter().any(|port| port.transport != Transport::Sctp);
+            if has_ports && (2..=MAX_NODES).contains(&one.usable_nodes().count()) {
                 all.extend(one.usable_nodes());
             }
         }

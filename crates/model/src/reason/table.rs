@@ -188,8 +188,8 @@ reasons! {
             "connections.md";
         PodFailoverActive: Warning, "The node keeps connections away from the pods of a dead node, which kube-proxy \
              would still choose.",
-            "Check the power, the links and the firewall of the node in the message. This ends by itself when that node \
-             is back, or when Kubernetes marks it NotReady.",
+            "Check the power, the links and the firewall of the node in the message. This ends by itself within a minute \
+             after that node is back, or when Kubernetes marks it NotReady.",
             "connections.md#pods-of-a-dead-node";
         PingsUnanswered: Info, "Another node does not answer pings, so pod failover does not cover it. To cover it, allow \
              ICMP echo between the InternalIPs of the nodes.", "";

@@ -130,6 +130,18 @@ fn pings_avoid_at_most_half_of_the_nodes_of_a_service() {
 }
 
 #[test]
+fn a_node_that_is_not_covered_counts_as_silent() {
+    for (pods, expected) in [(2..4, &[][..]), (1..4, &[]), (0..4, &[2])] {
+        let mut failure = covered(4);
+        edit_node(&mut failure.node.site, 3, |node| node.addresses = vec![ip("192.0.2.3")]);
+        failure.put_slices("default", "s0", vec![web(pods.clone())]);
+        failure.after(5000);
+        failure.silence(&[2]);
+        assert_eq!(failure.avoided_after(2000), names(expected), "{pods:?}");
+    }
+}
+
+#[test]
 fn a_rebooted_node_is_avoided_until_its_pods_change_or_another_node_dies() {
     let rebooted = || {
         let mut failure = covered(3);
@@ -164,19 +176,27 @@ fn a_stale_speaker_gives_way_to_kube_proxy() {
 }
 
 #[test]
-fn a_rate_limit_causes_few_verdicts_and_a_stall_none() {
-    // The filter passes pings for this many milliseconds, and then drops them for that many.
-    for (passes, drops) in [(300, 700), (300, 3000)] {
-        let (mut failure, mut verdicts) = (covered(3), 0);
-        for _ in 0..100 {
-            failure.answering.insert(node_address(2));
-            failure.after(passes);
-            failure.silence(&[2]);
-            verdicts += usize::from(failure.after(drops).is_some());
+fn a_rate_limit_causes_few_verdicts_and_has_room_for_other_pings() {
+    // A token bucket as in nftables, with a burst of 5. A reply costs a second.
+    let (mut failure, mut credit) = (covered(3), 5000);
+    let (mut verdicts, mut without_room) = (0, 0);
+    for _ in 0..6000 {
+        credit = 5000.min(credit + 100);
+        failure.silence(&[2]);
+        failure.answering.extend((credit >= 1000).then_some(node_address(2)));
+        failure.pings.clear();
+        failure.after(100);
+        if credit >= 1000 && failure.pings.iter().any(|(_, to)| *to == node_address(2)) {
+            credit -= 1000;
         }
-        assert!((1..=4).contains(&verdicts), "{verdicts} verdicts");
+        verdicts += usize::from(failure.dead.take_new_death());
+        without_room += usize::from(credit < 1000);
     }
+    assert!(verdicts <= 4 && without_room < 600, "{verdicts} verdicts, no room in {without_room} of 6000 steps");
+}
 
+#[test]
+fn a_stall_causes_no_verdict() {
     let mut failure = covered(3);
     failure.now = failure.now + Duration::from_mins(1);
     assert_eq!((failure.after(1000), failure.dead.take_new_death()), (None, false));
@@ -185,7 +205,10 @@ fn a_rate_limit_causes_few_verdicts_and_a_stall_none() {
 #[test]
 fn no_ping_is_sent_without_need() {
     type Row = (&'static str, fn(&mut Failure));
-    let rows: [Row; 9] = [
+    let rows: [Row; 10] = [
+        ("SCTP", |failure| {
+            failure.edit(|service| service.ports = [Port { number: 80, transport: Transport::Sctp }].into())
+        }),
         ("hellos arrive", |failure| failure.heard = [("eth1".into(), (1..60).map(node_name).collect())].into()),
         ("pod failover is off", |failure| failure.masquerade_mark = None),
         ("IPVS", |failure| failure.node.proxy = ProxyMode::Ipvs),
@@ -235,17 +258,17 @@ fn a_speaker_sends_at_most_20_pings_a_second_at_rest_and_100_ever() {
 }
 
 #[test]
-fn entries_are_deleted_only_after_the_pod_was_observed_for_a_second() {
+fn entries_are_deleted_only_after_the_pod_was_observed_for_5_seconds() {
     let mut failure = covered(3);
     failure.silence(&[2]);
     failure.after(1000);
     let failover = ironlb_model::PodFailover { masquerade_mark: 1, ports: failure.ports() };
     let mut observed = ObservedPods::default();
-    let outages = [0, 900, 1000, 60_000].map(|millis| {
+    let outages = [0, 4900, 5000, 60_000].map(|millis| {
         let mut rules = [(IpFamily::V4, Rules { pod_failover: Some(failover.clone()), ..Rules::default() })].into();
         observed.spare_others(&mut rules, Timestamp::from_millis(millis));
         observed.set_loaded(rules.values(), Timestamp::from_millis(millis));
-        assert!(millis >= 1000 || observed.update_at() == Some(Timestamp::from_millis(1000)));
+        assert!(millis >= 5000 || observed.update_at() == Some(Timestamp::from_millis(5000)));
         rules[&IpFamily::V4].pod_failover.as_ref().unwrap().ports[0].dead[0].1
     });
     assert_eq!(outages, [Unconfirmed, Unconfirmed, Short, Short]);
