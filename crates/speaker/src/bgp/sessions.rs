@@ -15,6 +15,8 @@ use super::config::{Passwords, Unmet, Wanted, established, wanted};
 use super::facts::BgpFacts;
 use super::metrics::Sessions;
 
+type Nodes = BTreeMap<NodeName, Arc<Node>>;
+
 #[derive(Debug)]
 pub(crate) struct BgpSessions {
     bgp: Bgp,
@@ -24,7 +26,7 @@ pub(crate) struct BgpSessions {
     /// The routes of each session, and the local address for which they were made.
     routes: BTreeMap<String, (Arc<Routes>, Option<IpAddr>)>,
     /// The other inputs of `routes`.
-    exported: Option<(Arc<Step>, BTreeMap<NodeName, Arc<Node>>)>,
+    exported: Option<(Arc<Step>, Nodes)>,
     /// Sessions that are not configured, and why.
     unmet: BTreeMap<String, Unmet>,
     /// The last status that [`BgpSessions::changed`] read. No other function may update it, or a change would not wake
