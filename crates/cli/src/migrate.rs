@@ -168,7 +168,7 @@ fn print_results(converted: &Converted, files: &[(&str, String)], directory: &Pa
     screen.section("Written", written.map(|text| (Tone::Plain, text)));
 
     let notes = |level| converted.notes.iter().filter(move |note| note.level == level).map(ToString::to_string);
-    screen.section("Remarks", notes(Level::Remark).map(|text| (Tone::Plain, text)));
+    screen.section("Notes", notes(Level::Info).map(|text| (Tone::Plain, text)));
     screen.section("Lost or unknown", notes(Level::Loss).map(|text| (Tone::Warning, text)));
 
     let lost = notes(Level::Loss).count();

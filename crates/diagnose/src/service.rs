@@ -19,10 +19,10 @@ pub fn service_conditions(
     verdict: &Verdict,
     announcers: &Announcers<'_>,
 ) -> (Condition, Option<Condition>) {
-    let remarks =
+    let notes =
         verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service)).chain(verdict.advice.clone());
     let vips = joined(verdict.vips.iter().map(|vip| describe_vip(vip, service)), ", ");
-    let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
+    let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(notes), "; ");
 
     let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };
     (condition(ADDRESS_ASSIGNED, status, verdict.reason().name(), message), announcers.condition(&service.id, verdict))

@@ -57,7 +57,7 @@ pub struct Verdict {
     pub outdated: Vec<IpAddr>,
     /// Why the Service does not get what it requests, the most important reason first.
     pub unmet: Vec<RefusalCause>,
-    /// Remarks on a Service that has what it requests.
+    /// Notes on a Service that has what it requests.
     pub notes: Vec<RefusalCause>,
     /// How to replace the addresses that are outside their Eip, excluded, or in conflict, with a kubectl command.
     pub advice: Option<String>,

@@ -52,7 +52,7 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
     if installation.mode == Some(Mode::FrrK8s) {
         let text = "MetalLB uses frr-k8s, which keeps its sessions and routes after a speaker has stopped: follow the \
             paragraphs \"With frr-k8s\" in docs/migration-from-metallb.md";
-        notes.add(Level::Remark, None, text.to_owned());
+        notes.add(Level::Info, None, text.to_owned());
     }
 
     let mut written = convert_pools(&pools, &peers, &installation, cluster);
@@ -70,7 +70,7 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
     if cluster.is_none_or(|cluster| cluster.services.is_none()) {
         let text = "The Services were not read, so each Eip has `sharing: Cluster`. Remove it if no two namespaces \
             share an address";
-        notes.add(Level::Remark, None, text.to_owned());
+        notes.add(Level::Info, None, text.to_owned());
     }
 
     let namespace = find_namespace(&pools, &roots, notes);
@@ -123,7 +123,7 @@ fn find_namespace(pools: &[Pool<'_>], roots: &[Field<'_>], notes: &Notes) -> Str
     }
     let text = "No object specifies MetalLB's namespace. If it is not metallb-system, correct \
         otherLoadBalancerNamespaces";
-    notes.add(Level::Remark, None, text.to_owned());
+    notes.add(Level::Info, None, text.to_owned());
     USUAL_NAMESPACE.to_owned()
 }
 
@@ -150,7 +150,7 @@ fn distinct_roots<'a>(objects: &'a [Object], notes: &'a Notes) -> Vec<Field<'a>>
         // The conversion copies or compares these texts without a `Field`.
         root.require_rendered(&json!([object.namespace, object.value["metadata"]["labels"]]).to_string());
         if object.kind == OLD_CONFIG && has_new {
-            root.remark("skipped, because there are IPAddressPools");
+            root.report_info("skipped, because there are IPAddressPools");
             continue;
         }
 
@@ -371,7 +371,7 @@ fn report_special_addresses(pool: &Pool<'_>, eip: &Eip) {
         pool.spec.get("addresses").report_loss(&text);
     }
     if pool.addresses.iter().any(|range| range.ends_with("/128") || (range.ends_with("/32") && !range.contains(':'))) {
-        pool.spec.remark("if one of its single addresses is on a node, set allowNodeAddresses in the Eip");
+        pool.spec.report_info("if one of its single addresses is on a node, set allowNodeAddresses in the Eip");
     }
 }
 
@@ -395,7 +395,7 @@ fn report_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Serv
         Some(service) => {
             pool.spec.report_loss(&format!("{TEXT} (this affects {}): check that the routers accept it", service.id))
         }
-        None => pool.spec.remark(TEXT),
+        None => pool.spec.report_info(TEXT),
     }
 }
 

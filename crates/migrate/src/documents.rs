@@ -55,7 +55,7 @@ pub fn of_namespace(objects: Vec<Object>, namespace: &str, notes: &Notes) -> Vec
     let mut kept = Vec::new();
     for object in objects {
         if let Some(other) = object.home().filter(|home| *home != namespace) {
-            Field::root(&object, notes).remark(&format!("skipped, because it is in namespace {other}"));
+            Field::root(&object, notes).report_info(&format!("skipped, because it is in namespace {other}"));
         } else {
             kept.push(Object { namespace: Some(namespace.to_owned()), ..object });
         }

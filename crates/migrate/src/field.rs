@@ -19,7 +19,7 @@ pub enum Level {
     Error,
     /// ironlb will not do what MetalLB does.
     Loss,
-    Remark,
+    Info,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -252,15 +252,15 @@ impl<'a> Field<'a> {
         self.report(Level::Loss, text);
     }
 
-    pub(crate) fn remark(&self, text: &str) {
-        self.report(Level::Remark, text);
+    pub(crate) fn report_info(&self, text: &str) {
+        self.report(Level::Info, text);
     }
 
     /// Reports that another object does not exist. Only the cluster proves that MetalLB lacks it too.
     pub(crate) fn report_missing(&self, text: &str) {
         match self.object.place {
             Some(_) => self.report_loss(&format!("{text}; if the cluster has one, add it to the input")),
-            None => self.remark(text),
+            None => self.report_info(text),
         }
     }
 

@@ -176,7 +176,7 @@ pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
 /// `None` for a field that is set, and that MetalLB ignores in this mode.
 fn unless_frr_k8s(field: Field<'_>, mode: Option<Mode>) -> Option<Field<'_>> {
     if mode == Some(Mode::FrrK8s) && field.is_set() {
-        field.remark("omitted, because it has no effect in MetalLB's frr-k8s mode");
+        field.report_info("omitted, because it has no effect in MetalLB's frr-k8s mode");
         return None;
     }
     Some(field)

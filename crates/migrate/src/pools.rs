@@ -364,7 +364,7 @@ fn main_advertisement<'p, 'a>(pool: &'p Pool<'a>) -> Option<&'p Bgp<'a>> {
 fn preferred_nodes(pool: &Pool<'_>) -> Value {
     let Some(first) = pool.layer2.iter().find(|one| !one.preferred.is_empty()) else { return Value::Null };
     let field = first.spec.get("preferredNodeSelectors");
-    field.remark("an address returns to a preferred node only with `ironlb rebalance`");
+    field.report_info("an address returns to a preferred node only with `ironlb rebalance`");
 
     let mut by_weight: BTreeMap<u32, Vec<Selector>> = BTreeMap::new();
     for (weight, selector) in pool.layer2.iter().flat_map(|one| &one.preferred) {

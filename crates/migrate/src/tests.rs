@@ -70,7 +70,7 @@ fn spec(converted: &Converted, kind: &str, name: &str) -> Value {
 
 /// Asserts that each error and loss contains its text, and that there is no other.
 fn assert_notes(name: &str, converted: &Converted, level: Level, wanted: &[&str]) {
-    let notes: Vec<_> = converted.notes.iter().filter(|note| note.level != Level::Remark).collect();
+    let notes: Vec<_> = converted.notes.iter().filter(|note| note.level != Level::Info).collect();
     let fit = notes.iter().zip(wanted).all(|(note, text)| note.level == level && note.to_string().contains(text));
     assert!(fit && notes.len() == wanted.len(), "{name}: wanted {level:?} {wanted:?}, got {notes:#?}");
 }
@@ -382,7 +382,7 @@ fn peers_keep_the_defaults_of_their_mode() {
         assert_eq!(spec(&converted, "BgpConf", "default"), json!({"as": 1, "listenPort": -1}));
         assert_notes(&format!("{mode} {version} {given}"), &converted, Level::Loss, losses);
         let names_steps = converted.notes.iter().any(|note| note.to_string().contains("With frr-k8s"));
-        assert_eq!(names_steps, mode == "frr-k8s", "{mode}");
+        assert_eq!(names_steps, *mode == "frr-k8s", "{mode}");
     }
 }
 
@@ -421,7 +421,7 @@ fn two_peers_with_one_neighbor_need_different_nodes() {
 }
 
 #[test]
-fn an_unknown_peer_of_an_advertisement_gets_a_remark() {
+fn an_unknown_peer_of_an_advertisement_gets_a_note() {
     let converted = of_lines(&[POOL, PEER, "BGPAdvertisement b {peers: [r, typo]}"]);
     let notes = converted.notes.iter().map(ToString::to_string).filter(|note| note.contains("there is no peer"));
     assert!(matches!(&notes.collect::<Vec<_>>()[..], [note] if note.ends_with("typo")), "{:#?}", converted.notes);
@@ -516,7 +516,7 @@ fn no_password_is_written_or_shown() {
         let files = render::files(&converted).unwrap();
         assert!(!format!("{files:?} {:?}", converted.notes).contains("7357"), "{converted:?}");
         let Some(secret) = secret else {
-            assert!(converted.notes.iter().any(|note| note.level != Level::Remark), "{lines:?}");
+            assert!(converted.notes.iter().any(|note| note.level != Level::Info), "{lines:?}");
             continue;
         };
         assert_eq!(converted.objects[2]["spec"]["passwordSecretRef"], json!({"name": secret}));

@@ -114,7 +114,7 @@ fn later_holder_loses_the_address_after_a_race_of_two_leaders() {
     assert_eq!(vips(&plan, "n/b"), ips(&["10.0.0.1"]), "the one that got it first, not the older one");
     assert_eq!(vips(&plan, "n/a"), ips(&["10.0.0.2"]));
     assert_eq!(plan.services[0].verdict.released, ips(&["10.0.0.1"]));
-    assert_eq!(reasons(&plan, "n/b"), Vec::<&str>::new(), "its condition has no remark");
+    assert_eq!(reasons(&plan, "n/b"), Vec::<&str>::new(), "its condition has no note");
 
     // Different ports do not justify it, because no Service requested to share.
     let other_port = held("n/a", 1, "Assigned", 9).ports(&[81]);
