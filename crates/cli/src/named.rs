@@ -336,6 +336,31 @@ fn fields_exist() -> Result<()> {
     })
 }
 
+/// The reasons in the label matchers of a PromQL expression, such as `reason=~"A|B"`.
+fn matched_reasons(line: &str) -> BTreeSet<&str> {
+    let parts: Vec<&str> = line.split('"').collect();
+    let is_matcher = |text: &str| {
+        let label = text.trim_end_matches(['=', '!', '~']);
+        label != text && (label.ends_with("reason") || label.ends_with("condition"))
+    };
+    parts.windows(2).filter(|pair| is_matcher(pair[0])).flat_map(|pair| pair[1].split('|')).collect()
+}
+
+#[test]
+fn reasons_in_alerts_exist_and_each_unannounced_address_has_one_alert() -> Result<()> {
+    let alerts = std::fs::read_to_string(repository("charts/ironlb/files/alerts.yaml"))?;
+    for name in alerts.lines().flat_map(matched_reasons) {
+        ensure!(ironlb_model::Reason::named(name).name() == name, "the reason {name} does not exist");
+    }
+
+    let of_unannounced = alerts.lines().filter(|line| line.contains("ironlb_addresses_unannounced{"));
+    let [mut not_critical, of_tenants] = <[_; 2]>::try_from(of_unannounced.map(matched_reasons).collect::<Vec<_>>())
+        .map_err(|found| anyhow::anyhow!("expected two alerts, found {found:?}"))?;
+    // A Service without pods is no fault of ironlb.
+    ensure!(not_critical.remove("NoEndpoints") && not_critical == of_tenants, "{not_critical:?} {of_tenants:?}");
+    Ok(())
+}
+
 #[test]
 fn annotations_and_labels_exist() -> Result<()> {
     let mut sources = Vec::new();

@@ -78,18 +78,32 @@ impl Severity {
 mod tests {
     use super::*;
 
-    /// A later version reads these names from objects that this version wrote. A rename would move or withdraw
-    /// addresses in an upgrade.
+    /// A later version reads many names from objects that this version wrote, and users' alerts have the others. A
+    /// rename could move or withdraw addresses in an upgrade.
     #[test]
-    fn names_that_ironlb_reads_back_never_change() {
-        let of_eips = "EipOverlap AddressConflict";
-        let of_services = "Assigned Shared SharingNotAllowed ConflictingRequests AddressNotInEip WritesReverted \
-            WaitingForEip OnNode External Layer2AndBgp NoLongerSelected RequestIgnored ReservationHeld \
-            ExternalIpConflict";
-        let of_speakers = "NoArpReply MultipleResponders PortConflict ApiServerUnreachable BgpNotConfigured NoBgpPeer \
-            BgpSessionDown AddressFamilyNotEnabled RejectedByPolicy NodeNotSelected NodeNotOnSubnet InterfaceNotFound";
-        for name in [of_eips, of_services, of_speakers].into_iter().flat_map(str::split_whitespace) {
-            assert_eq!(Reason::named(name).name(), name);
-        }
+    fn names_never_change() {
+        let known = "\
+            AddressConflict AddressFamilyNotEnabled AddressNotInEip AddressOutsideSubnet AddressReserved \
+            AddressTaken AddressUnreachable AffinityBehindEcmp ApiServerUnreachable Assigned AsymmetricRouting \
+            BfdDisabled BfdDown Bgp BgpClientInNodeSubnet BgpEipInNodeSubnet BgpListenFailed BgpNotConfigured \
+            BgpPasswordMissing BgpPeerDisabled BgpSessionDown BgpSessionFlapping ClockSkew ConflictingRequests \
+            ConnectionNotVerified ControllerNotReady CrdMissing DeletionBlocked DiscardRouteMissing \
+            DuplicateNeighbor DuplicateNodeAddress DuplicateRouterId EipExhausted EipNotFound EipOverlap \
+            EipUnavailable Established External ExternalIpConflict FieldIgnored Forbidden GatewayUnusable \
+            GracefulRestartDisabled InfrastructureAddress InterfaceDown InterfaceNotFound InvalidField KubeProxyDown \
+            Layer2 Layer2AndBgp MissingHelloKey MissingHellos MultipleResponders NftablesRulesMissing NoArpReply \
+            NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFreeAddress NoLocalEndpoint NoLongerSelected \
+            NoMatchingEip NoSourceAddress NodeAddressWithIpvs NodeDrained NodeExcluded NodeNotOnSubnet NodeNotReady \
+            NodeNotSelected NotAnnounced NotServed NotYetAnnounced OOMKilled OnNode OpenElbRunning OptInAnnotation \
+            OtherLoadBalancer OtherLoadBalancerFound OtherNodePreferred PingsUnanswered PlaintextPassword \
+            PodFailoverActive PodNotReady PodSecurityViolation PortConflict QuotaExceeded Ready RebalanceSuggested \
+            RebootNotSafe RejectedByPolicy Released RequestFailed RequestIgnored RequestedAddressNotInEip \
+            ReservationHeld ServedAsLayer2 ServiceIgnored ServiceUnreachable Shared SharingNotAllowed \
+            SpeakerNotHeard SpeakerNotReady StatusNotWritten StatusTruncated StrictArpDisabled TakenOver \
+            Unrecognized UnstableHellos WaitingForEip WritesReverted";
+        let mut names: Vec<&str> = Reason::CHAPTERS.iter().flat_map(|(_, all)| *all).map(|one| one.name()).collect();
+        names.sort_unstable();
+        let advice = "list a new reason here; if a tenant can cause it, also in the first two alerts about addresses";
+        assert_eq!(names, known.split_whitespace().collect::<Vec<_>>(), "{advice}");
     }
 }
