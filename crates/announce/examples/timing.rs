@@ -5,14 +5,11 @@
 #![expect(clippy::print_stdout, clippy::disallowed_macros, reason = "this program is for people")]
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it measures time")]
 
-#[expect(dead_code, reason = "this program uses a part of the module")]
-#[path = "../tests/site/mod.rs"]
-mod site;
-
 use std::time::{Duration, Instant};
 
 use ironlb_announce::{LocalView, Memory, Snapshot, WithholdCause, step};
 use ironlb_model::{Timestamp, TrafficPolicy};
+use ironlb_sim::site;
 
 fn main() {
     println!("{:>9} {:>6} {:>7} {:>12} {:>12}", "services", "nodes", "policy", "all unowned", "all owned");

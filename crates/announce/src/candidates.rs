@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    Carrier, Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeKey, NodeName, SpeakerSummary, Timestamp,
+    Carrier, Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeIndex, NodeKey, NodeName, NodeRank, NodeSet,
+    Preference, SpeakerSummary, Timestamp,
 };
 
 use crate::bgp::{Sessions, carries};
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
-use crate::node_set::NodeSet;
 use crate::{ExcludeLabel, LocalView, Memory, Snapshot, WithholdCause};
 
 /// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no
@@ -26,25 +26,13 @@ pub(crate) const NOT_READY_FOR: Duration = Duration::from_secs(60);
 /// node never worked, other nodes are preferred at once.
 pub(crate) const DISCONNECTED_FOR: Duration = Duration::from_secs(15);
 
-/// How suitable a node is as an owner. The first value is best.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Preference {
-    Healthy,
-    /// Cordoned, or NotReady for [`NOT_READY_FOR`] while at least half of the nodes are Ready.
-    Impaired,
-    /// It has the label that excludes nodes from load balancing.
-    Excluded,
-    /// Connections that arrive at the node do not reach pods on other nodes.
-    Disconnected,
-}
-
 #[derive(Debug)]
 pub(crate) struct Candidate<'a> {
     pub(crate) name: &'a NodeName,
     pub(crate) node: &'a Node,
     pub(crate) key: NodeKey,
     pub(crate) nics: Vec<Nic<'a>>,
-    preference: Preference,
+    rank: NodeRank,
     /// True if the node has long been NotReady, and the control plane is not the likely cause.
     is_down: bool,
     /// True if the node is in [`LocalView::faults`].
@@ -60,7 +48,10 @@ pub(crate) struct Candidate<'a> {
 
 impl Candidate<'_> {
     fn is_healthy(&self) -> bool {
-        self.preference == Preference::Healthy && self.node.ready && !self.has_fault && self.kube_proxy == Some(true)
+        self.rank.preference == Preference::Healthy
+            && self.node.ready
+            && !self.has_fault
+            && self.kube_proxy == Some(true)
     }
 
     /// True if clients behind the gateway of this Eip may get no replies from the node.
@@ -101,12 +92,11 @@ pub(crate) struct Links {
 #[derive(Debug)]
 pub(crate) struct Candidates<'a> {
     pub(crate) nodes: Vec<Candidate<'a>>,
-    indexes: BTreeMap<&'a NodeName, usize>,
+    pub(crate) index: NodeIndex<'a>,
     /// This node's index in `nodes`, if it is a candidate.
     pub(crate) own: Option<usize>,
     /// The reason if this node is not a candidate.
     pub(crate) why_not_candidate: WithholdCause,
-    pub(crate) all: NodeSet,
     /// The nodes of each preference, best first.
     pub(crate) by_preference: Vec<NodeSet>,
     /// `by_preference` with each set divided: first the nodes whose kube-proxy answers, then the others. Nodes in
@@ -160,30 +150,29 @@ impl<'a> Candidates<'a> {
         now: Timestamp,
     ) -> Self {
         let nodes = list_candidates(names, snapshot, view, memory, now);
-        let indexes: BTreeMap<&NodeName, usize> = nodes.iter().enumerate().map(|(n, one)| (one.name, n)).collect();
+        let index = NodeIndex::new(nodes.iter().map(|one| one.name));
         // Some clusters have no kube-proxy at all.
         let has_kube_proxy = nodes.iter().any(|one| one.kube_proxy == Some(true));
         let with_proxy = NodeSet::of(&nodes, |one| !has_kube_proxy || one.kube_proxy != Some(false));
         let preferences = [Preference::Healthy, Preference::Impaired, Preference::Excluded, Preference::Disconnected];
 
         Self {
-            own: indexes.get(&view.node).copied(),
+            own: index.get(&view.node),
             why_not_candidate: why_not_candidate(snapshot, view),
-            all: NodeSet::of(&nodes, |_| true),
-            by_preference: preferences.map(|wanted| NodeSet::of(&nodes, |one| one.preference == wanted)).into(),
+            by_preference: preferences.map(|wanted| NodeSet::of(&nodes, |one| one.rank.preference == wanted)).into(),
             tiers: tiers(&nodes, &with_proxy),
-            not_drained: NodeSet::of(&nodes, |one| one.node.drain.is_none()),
+            not_drained: NodeSet::of(&nodes, |one| one.rank.drain.is_none()),
             not_excluded: NodeSet::of(&nodes, |one| !one.node.excluded),
             excluded_vips: memory.excluded_vips.clone(),
-            connected: NodeSet::of(&nodes, |one| one.preference != Preference::Disconnected),
+            connected: NodeSet::of(&nodes, |one| one.rank.preference != Preference::Disconnected),
             with_proxy,
             stopped: NodeSet::of(&nodes, |one| one.is_down && one.kube_proxy == Some(false)),
             healthy: NodeSet::of(&nodes, Candidate::is_healthy),
             cordons: cordons(&nodes, view),
-            blocked: blocked_nodes(snapshot, view, &indexes),
+            blocked: blocked_nodes(snapshot, view, &index),
             links: view.bad_links.iter().map(|(interface, bad)| (interface, links(&nodes, bad))).collect(),
             faults: Faults::new(nodes.iter().map(|one| one.name).collect(), view, memory, now),
-            indexes,
+            index,
             nodes,
         }
     }
@@ -201,7 +190,7 @@ impl<'a> Candidates<'a> {
                 let candidate = &self.nodes[n];
                 let preference = eip.preference_for(candidate.node).unwrap_or(usize::MAX);
                 let key = (health, candidate.lacks_gateway_of(eip), preference);
-                tiers.entry(key).or_insert_with(|| self.none()).insert(n);
+                tiers.entry(key).or_insert_with(|| self.index.none()).insert(n);
             }
         }
         tiers.into_values().collect()
@@ -209,18 +198,12 @@ impl<'a> Candidates<'a> {
 
     /// True if the node is not drained, and has a network and a carrier.
     pub(crate) fn is_working(&self, n: usize) -> bool {
-        let has_carrier = self.nodes.get(n).is_some_and(|one| self.faults.carrier(one.name) == Carrier::Up);
-        has_carrier && self.not_drained.contains(n) && self.connected.contains(n)
+        self.nodes.get(n).is_some_and(|one| one.rank.is_working() && self.faults.carrier(one.name) == Carrier::Up)
     }
 
-    /// True if `other` leaves its routes to `one`: that node works, and `other` is drained or has a worse preference.
+    /// True if `other` leaves its routes to `one`.
     pub(crate) fn is_better(&self, one: usize, other: usize) -> bool {
-        let preference = |n: usize| self.nodes.get(n).map(|candidate| candidate.preference);
-        self.is_working(one) && (!self.not_drained.contains(other) || preference(one) < preference(other))
-    }
-
-    pub(crate) fn index_of(&self, node: &NodeName) -> Option<usize> {
-        self.indexes.get(node).copied()
+        self.is_working(one) && self.nodes.get(other).is_some_and(|other| other.rank.gives_way_to(self.nodes[one].rank))
     }
 
     /// `None` if this node is not a candidate.
@@ -229,15 +212,11 @@ impl<'a> Candidates<'a> {
     }
 
     pub(crate) fn union<'s>(&self, sets: impl Iterator<Item = &'s NodeSet>) -> NodeSet {
-        let mut union = self.none();
+        let mut union = self.index.none();
         for set in sets {
             union.unite(set);
         }
         union
-    }
-
-    pub(crate) fn none(&self) -> NodeSet {
-        NodeSet::none(self.nodes.len())
     }
 }
 
@@ -257,11 +236,8 @@ fn list_candidates<'a>(
         }
 
         let is_down = is_down(node, memory, now) && !is_majority_down;
-        let preference = if is_disconnected(node, memory, now) {
-            Preference::Disconnected
-        } else {
-            preference(node, view.exclude_label, is_down)
-        };
+        let is_excluded = node.excluded && view.exclude_label == ExcludeLabel::LastResort;
+        let rank = NodeRank::of(node, is_excluded, is_down, is_disconnected(node, memory, now));
 
         // The view of this node is newer than its report.
         let is_own = *name == view.node;
@@ -271,7 +247,7 @@ fn list_candidates<'a>(
             node,
             key: NodeKey::of(name),
             nics: if is_own { own_nics(&view.interfaces) } else { reported_nics(report) },
-            preference,
+            rank,
             is_down,
             has_fault: view.faults.contains_key(name),
             kube_proxy: if is_own { view.kube_proxy } else { report.and_then(|report| report.kube_proxy) },
@@ -295,7 +271,7 @@ fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Rc<[NodeSet]> {
     let mut tiers = BTreeMap::new();
     for (n, candidate) in nodes.iter().enumerate() {
         // The smallest key is best, and its first part takes precedence.
-        let key = (candidate.has_fault, candidate.preference, !with_proxy.contains(n));
+        let key = (candidate.has_fault, candidate.rank.preference, !with_proxy.contains(n));
         tiers.entry(key).or_insert_with(|| NodeSet::none(nodes.len())).insert(n);
     }
     tiers.into_values().collect()
@@ -328,13 +304,13 @@ fn cordons(nodes: &[Candidate<'_>], view: &LocalView) -> BTreeMap<IpFamily, Cord
 fn blocked_nodes<'a>(
     snapshot: &'a Snapshot,
     view: &'a LocalView,
-    indexes: &BTreeMap<&NodeName, usize>,
+    index: &NodeIndex<'_>,
 ) -> BTreeMap<(&'a EipName, IpFamily), NodeSet> {
     let mut blocked = BTreeMap::new();
     for path in blocked_paths(snapshot, &view.blocked_paths) {
-        if let Some(node) = indexes.get(&path.node) {
+        if let Some(node) = index.get(&path.node) {
             let key = (&path.eip, IpFamily::of(path.address));
-            blocked.entry(key).or_insert_with(|| NodeSet::none(indexes.len())).insert(*node);
+            blocked.entry(key).or_insert_with(|| index.none()).insert(node);
         }
     }
     blocked
@@ -343,16 +319,6 @@ fn blocked_nodes<'a>(
 /// True if this node announces nothing, even if no other node can announce a vip.
 pub(crate) fn is_never_candidate(node: &Node, view: &LocalView) -> bool {
     node.excluded && view.exclude_label == ExcludeLabel::Strict
-}
-
-fn preference(node: &Node, exclude_label: ExcludeLabel, is_down: bool) -> Preference {
-    if node.excluded && exclude_label == ExcludeLabel::LastResort {
-        Preference::Excluded
-    } else if node.cordoned || is_down {
-        Preference::Impaired
-    } else {
-        Preference::Healthy
-    }
 }
 
 /// True if the node has been without network for [`DISCONNECTED_FOR`], or its network never worked.

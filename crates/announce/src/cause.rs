@@ -1,4 +1,4 @@
-//! Why this node does not announce a vip, and remarks about a vip that it announces.
+//! Why this node does not announce a vip.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -303,15 +303,67 @@ impl fmt::Display for WithholdCause {
     }
 }
 
-/// A remark about a vip that this node announces.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Remark {
-    /// No node has a subnet with the vip. Routers need a route to the vip.
-    OffSubnet,
-    /// The Eip of the vip was deleted. Its last settings stay in use.
-    PoolMissing,
-    /// The node is drained, and no other node can announce the vip.
-    DrainRefusedLast,
-    /// The Eip has protocol `vip`, which is served as Layer 2.
-    VipAsLayer2,
+#[cfg(test)]
+mod tests {
+    use ironlb_model::{Transport, WithheldVip};
+
+    use super::*;
+
+    /// Makes one cause of each kind. The match does not compile if a kind is missing.
+    macro_rules! each_cause {
+        ($($kind:ident $({ $($field:ident: $value:expr),* })?),* $(,)?) => {{
+            let all = [$(WithholdCause::$kind $({ $($field: $value),* })?),*];
+            match &all[0] {
+                $(WithholdCause::$kind { .. } => {})*
+            }
+            all
+        }};
+    }
+
+    #[test]
+    fn only_the_causes_of_bgp_have_a_reason_of_bgp() {
+        const OF_BGP: usize = 6;
+        let (id, family) = (|| ServiceId::new("n", "s"), IpFamily::V4);
+        let all = each_cause![
+            BgpNotConfigured,
+            PolicyUnreadable { config_map: "c".into() },
+            NoBgpPeer { eip: "e".into() },
+            NoSession { peers: Vec::new() },
+            FamilyNotCarried { family: family, peers: Vec::new() },
+            RejectedByPolicy { peers: Vec::new() },
+            // Layer 2 has the reasons of all further causes too.
+            OpenElbRunning { workload: "w".into() },
+            NoPool,
+            NodeAddress { node: "n".into() },
+            InConflict { host: MacAddr::BROADCAST },
+            OthersPreferred,
+            NodeBooting,
+            NoEndpoints { service: id(), family: family },
+            SpeakerNotReady,
+            NodeMissing,
+            ExcludedByLabel,
+            NodeNotSelected { eip: "e".into() },
+            InterfaceMissing { wanted: Vec::new() },
+            InterfaceDown { interface: "i".into() },
+            InterfaceUnsuitable { interface: "i".into() },
+            CannotReach { target: [0; 4].into() },
+            NoSubnet,
+            NoLocalEndpoint { service: id() },
+            KubeProxyNotReady { service: id() },
+            NetworkUnavailable,
+            NoCarrier,
+            NotOnSubnet,
+            Draining { cause: DrainCause::Annotation },
+            OwnedElsewhere { node: "n".into() },
+            OwnerCutOff { node: "n".into() },
+            ElectedElsewhere { node: "n".into() },
+            NotAnswered,
+            SeveralAnswer { hosts: Vec::new() },
+            PortClash { service: id(), older: id(), port: Port { transport: Transport::Tcp, number: 80 } },
+            SharedElsewhere { service: id(), others: Vec::new() },
+        ];
+        for (position, cause) in all.iter().enumerate() {
+            assert_eq!(WithheldVip::is_of_bgp(cause.reason().name()), position < OF_BGP, "{cause:?}");
+        }
+    }
 }

@@ -110,7 +110,7 @@ fn bgp_causes_to_report(
         }
 
         // Only one node reports a cause that all nodes have.
-        let reports_for_all = cause.is_of_all_nodes() && reports_for(&candidates.all, *vip, candidates, view);
+        let reports_for_all = cause.is_of_all_nodes() && reports_for(&candidates.index.all, *vip, candidates, view);
         if reports_for_all || bgp.reported.contains(vip) {
             causes.push((*vip, cause.clone()));
         }

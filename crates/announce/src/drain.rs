@@ -5,14 +5,13 @@ use std::fmt;
 
 use ironlb_model::{DrainCause, NodeName};
 
-use crate::cause::Remark;
 use crate::{Announcements, Snapshot};
 
 /// Why a node is drained, and what it still announces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Drain {
     pub cause: DrainCause,
-    /// The number of vips that no other node can announce (`Remark::DrainRefusedLast`).
+    /// The number of vips that no other node can announce.
     pub kept: usize,
     /// The number of vips that are still advertised in BGP until routers have taken another path.
     pub leaving: usize,
@@ -25,17 +24,9 @@ pub fn drain(snapshot: &Snapshot, node: &NodeName, announcements: &Announcements
     let routes = &announcements.bgp.vips;
 
     // A set, because a vip with both protocols counts once.
-    let mut kept = BTreeSet::new();
-    for (vip, spec) in &announcements.layer2 {
-        if spec.remarks.contains(&Remark::DrainRefusedLast) {
-            kept.insert(vip);
-        }
-    }
-    for (vip, route) in routes {
-        if route.remarks.contains(&Remark::DrainRefusedLast) {
-            kept.insert(vip);
-        }
-    }
+    let in_layer2 = announcements.layer2.iter().filter(|(_, spec)| spec.is_kept_despite_drain).map(|(vip, _)| vip);
+    let in_bgp = routes.iter().filter(|(_, route)| route.is_drained && route.withdraw_at.is_none()).map(|(vip, _)| vip);
+    let kept: BTreeSet<_> = in_layer2.chain(in_bgp).collect();
 
     let leaving = routes.values().filter(|route| route.withdraw_at.is_some()).count();
     Some(Drain { cause, kept: kept.len(), leaving })

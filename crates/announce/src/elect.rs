@@ -9,10 +9,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use ironlb_model::VipKey;
+use ironlb_model::{NodeSet, VipKey};
 
 use crate::candidates::Candidates;
-use crate::node_set::NodeSet;
 
 /// The nodes that may own a vip.
 #[derive(Debug)]

@@ -6,9 +6,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ironlb_model::{Carrier, Health, IpFamily, NodeName, Service, Timestamp, TrafficPolicy, seeded_fnv};
+use ironlb_model::{Carrier, Health, IpFamily, NodeName, NodeSet, Service, Timestamp, seeded_fnv};
 
-use crate::node_set::NodeSet;
 use crate::vips::Vip;
 use crate::{LocalView, Memory};
 
@@ -81,7 +80,7 @@ impl<'a> Faults<'a> {
         }
         let facts = VipFacts {
             owner: self.view.owners.get(&vip.address),
-            is_local: vip.is_local(),
+            is_local: vip.holders.are_local(),
             is_reallocated: self.reallocated.contains(&vip.address),
             has_reachable_endpoint: vip.has_endpoint_besides(|node| self.is_isolated(node)),
             has_endpoint_with_carrier: vip.has_endpoint_besides(|node| self.carrier(node) == Carrier::Lost),
@@ -119,7 +118,7 @@ impl<'a> Faults<'a> {
     /// True if routers should prefer the routes of other nodes to this vip.
     pub(crate) fn lowers_preference(&self, vip: &Vip<'_>) -> bool {
         let own = &self.view.node;
-        self.carrier(own) != Carrier::Up && !vip.is_local() && vip.has_endpoint_besides(|node| node == own)
+        self.carrier(own) != Carrier::Up && !vip.holders.are_local() && vip.has_endpoint_besides(|node| node == own)
     }
 }
 
@@ -162,20 +161,14 @@ fn identity_hash(service: &Service) -> u64 {
 }
 
 impl Vip<'_> {
-    /// True if only nodes with an endpoint can serve the vip.
-    pub(crate) fn is_local(&self) -> bool {
-        !self.is_served_without_endpoints
-            && self.served.iter().all(|(service, _)| service.traffic_policy == TrafficPolicy::Local)
-    }
-
     fn has_endpoint_besides(&self, is_on: impl Fn(&NodeName) -> bool) -> bool {
-        let mut all = self.served.iter().filter_map(|(_, endpoints)| *endpoints);
-        self.is_served_without_endpoints
+        let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
+        self.holders.is_served_without_endpoints
             || all.any(|endpoints| endpoints.any_usable_besides(IpFamily::of(self.address), &is_on))
     }
 
     fn has_endpoint_on(&self, node: &NodeName) -> bool {
-        let mut all = self.served.iter().filter_map(|(_, endpoints)| *endpoints);
+        let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
         all.any(|endpoints| endpoints.usable_on(node, IpFamily::of(self.address)))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Layer 2 and BGP use these rules. [`Judge::judge`] first checks the conditions that are the same on all nodes. Then
 //! it applies each [`Rule`] to all nodes at once, because a speaker has only some milliseconds for 10,000 vips on 100
-//! nodes.
+//! nodes. The rules that need only objects are in `crates/model/src/eligibility.rs`.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -11,14 +11,12 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ironlb_model::{Announcement, Eip, InterfaceName, IpFamily, Node, Prefix, is_subnet};
+use ironlb_model::{Choices, Eip, InterfaceName, IpFamily, Node, NodeSet, Prefix, is_subnet};
 
 use crate::candidates::{Candidate, Candidates, Cordon, Links, is_never_candidate};
-use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
-use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
-use crate::serving::{Choices, nodes_of_oldest, nodes_with_endpoint, unserved};
+use crate::serving::unserved;
 use crate::vips::Vip;
 use crate::{LocalView, Snapshot, WithholdCause};
 
@@ -61,7 +59,10 @@ pub(crate) struct Judgment<'j> {
     pub(crate) owner: Option<usize>,
     /// The rank of this node after all of `nodes`, if only a rule excludes it that can be ignored.
     pub(crate) last_rank: Option<usize>,
-    pub(crate) remarks: BTreeSet<Remark>,
+    /// True if no node that may announce the vip has a subnet with it.
+    pub(crate) is_off_subnet: bool,
+    /// True if only drained nodes can announce the vip.
+    pub(crate) is_kept_despite_drain: bool,
     pub(crate) eip: &'j Arc<Eip>,
     /// The nodes that pass each rule.
     rules: Vec<(Rule, Cow<'j, NodeSet>)>,
@@ -116,7 +117,7 @@ impl<'j> Judgment<'j> {
             return;
         }
 
-        self.remarks.insert(Remark::OffSubnet);
+        self.is_off_subnet = true;
         if self.nodes.is_empty() {
             return;
         }
@@ -144,9 +145,7 @@ impl<'j> Judgment<'j> {
             remaining.intersect(&self.on_lan_of(owner));
         }
         if remaining.is_empty() {
-            if rule == Rule::Drain {
-                self.remarks.insert(Remark::DrainRefusedLast);
-            }
+            self.is_kept_despite_drain |= rule == Rule::Drain;
             return;
         }
 
@@ -180,7 +179,7 @@ impl<'j> Judgment<'j> {
 
     /// The Services that the routes of this vip do not serve, if this node is the one that reports them.
     pub(crate) fn unserved_in_bgp(&self, view: &LocalView) -> Vec<WithholdCause> {
-        if !self.vip.may_need_different_nodes() {
+        if !self.vip.holders.may_need_different_nodes() {
             return Vec::new();
         }
         let mut advertising = self.eip_rules.able_nodes(self.candidates, self.vip.address);
@@ -199,7 +198,7 @@ impl<'j> Judgment<'j> {
     /// Nodes with an endpoint come first, because the others can only say that they have none.
     pub(crate) fn nodes_passing_most_rules(&self) -> NodeSet {
         let with_endpoint = self.rules.iter().find(|(rule, nodes)| *rule == Rule::Endpoint && !nodes.is_empty());
-        let mut nodes = with_endpoint.map_or(&self.candidates.all, |(_, nodes)| nodes).clone();
+        let mut nodes = with_endpoint.map_or(&self.candidates.index.all, |(_, nodes)| nodes).clone();
         for (_, passing) in &self.rules {
             let Some(remaining) = nodes.overlap(passing) else { break };
             nodes = remaining;
@@ -264,32 +263,39 @@ impl<'a> Judge<'a> {
         let Self { snapshot, view, candidates, .. } = *self;
         let eip = self.check_announceable(vip)?;
 
-        let mut remarks = BTreeSet::new();
-        if vip.is_eip_deleted {
-            remarks.insert(Remark::PoolMissing);
-        }
-        if eip.announcement == Announcement::Vip {
-            remarks.insert(Remark::VipAsLayer2);
-        }
-
-        let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
+        let owner = view.owners.get(&vip.address).and_then(|node| candidates.index.get(node));
         let eip_rules = self.get_or_build_rules(eip);
-        let with_endpoint =
-            nodes_with_endpoint(candidates, vip, || eip_rules.choices_for_sharing(candidates, vip, owner))?;
-        let judge_with = |with_endpoint, remarks| {
-            let nodes = candidates.all.clone();
-            let mut judgment =
-                Judgment { nodes, owner, last_rank: None, remarks, eip, rules: Vec::new(), vip, eip_rules, candidates };
+        let choices = || eip_rules.choices_for_sharing(candidates, vip, owner);
+        let Some(with_endpoint) = vip.holders.nodes_with_endpoint(&candidates.index, choices) else {
+            return Err(WithholdCause::NoEndpoints {
+                service: vip.service.id.clone(),
+                family: IpFamily::of(vip.address),
+            });
+        };
+        let judge_with = |with_endpoint| {
+            let mut judgment = Judgment {
+                nodes: candidates.index.all.clone(),
+                owner,
+                last_rank: None,
+                is_off_subnet: false,
+                is_kept_despite_drain: false,
+                eip,
+                rules: Vec::new(),
+                vip,
+                eip_rules,
+                candidates,
+            };
             judgment.apply(eip_rules.for_vip(candidates, vip, owner, with_endpoint), snapshot, view);
             judgment
         };
-        let mut judgment = judge_with(with_endpoint, remarks);
+        let mut judgment = judge_with(with_endpoint);
 
         // A common node may count as alive and still not claim, for example if it is cut off from this LAN alone.
         if eip_rules.is_layer2
-            && let Some(of_oldest) = nodes_of_oldest(candidates, vip)
+            && vip.holders.may_need_different_nodes()
+            && let Some((_, of_oldest)) = vip.holders.nodes_by_service(&candidates.index).next()
         {
-            judgment.add_last_resort(&judge_with(of_oldest, BTreeSet::new()));
+            judgment.add_last_resort(&judge_with(of_oldest));
         }
         Ok(judgment)
     }
@@ -374,10 +380,6 @@ fn link_preferences(links: &Links, owner: Option<usize>) -> [NodeSet; 2] {
     [best, better]
 }
 
-pub(crate) fn selects(eip: &Eip, node: &Node) -> bool {
-    eip.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
-}
-
 /// The rules of one Eip, evaluated for all candidates. Those about interfaces are empty for BGP.
 #[derive(Debug)]
 struct EipRules<'a> {
@@ -413,11 +415,11 @@ impl<'a> EipRules<'a> {
         let mut rules = Self {
             eip,
             is_layer2,
-            selected: NodeSet::of(&candidates.nodes, |candidate| selects(eip, candidate.node)),
+            selected: NodeSet::of(&candidates.nodes, |candidate| eip.selects(candidate.node)),
             tiers: candidates.tiers_for(eip),
-            with_off_subnet: candidates.none(),
+            with_off_subnet: candidates.index.none(),
             lans: BTreeMap::new(),
-            unknown: candidates.none(),
+            unknown: candidates.index.none(),
             subnets: BTreeMap::new(),
             lengths: BTreeSet::new(),
             lans_of_subnets: OnceCell::new(),
@@ -443,11 +445,11 @@ impl<'a> EipRules<'a> {
             if let Some(nic) = self.choice.off_subnet(&allowed, candidate.node, None) {
                 self.with_off_subnet.insert(n);
                 for subnet in nic.subnets() {
-                    self.lans.entry(subnet.trunc()).or_insert_with(|| candidates.none()).insert(n);
+                    self.lans.entry(subnet.trunc()).or_insert_with(|| candidates.index.none()).insert(n);
                 }
             }
             for subnet in allowed.iter().flat_map(|nic| nic.prefixes).filter(|prefix| is_subnet(prefix)) {
-                self.subnets.entry(subnet.trunc()).or_insert_with(|| candidates.none()).insert(n);
+                self.subnets.entry(subnet.trunc()).or_insert_with(|| candidates.index.none()).insert(n);
             }
             if Some(n) == candidates.own {
                 self.own_nics = allowed;
@@ -486,7 +488,7 @@ impl<'a> EipRules<'a> {
     fn choices_for_sharing(&self, candidates: &Candidates<'_>, vip: &Vip<'_>, owner: Option<usize>) -> Choices {
         let mut preferred = Vec::new();
         // A node that uses only its own pods needs no other node.
-        if !vip.is_local() {
+        if !vip.holders.are_local() {
             preferred.extend(candidates.faults.nodes_able_to_serve(vip));
             preferred.push(candidates.connected.clone());
         }
@@ -546,7 +548,7 @@ impl<'a> EipRules<'a> {
 
         // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer
         // ready.
-        if owner.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.is_local() {
+        if owner.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.holders.are_local() {
             rules.push((Rule::Proxy, Cow::Borrowed(&candidates.healthy)));
         }
         if let Some(successors) = self.successors_after_cordon(candidates, vip.address, owner) {
@@ -616,7 +618,7 @@ impl<'a> EipRules<'a> {
 
     /// The interfaces of a report on which its node may answer.
     fn allowed_nics<'n>(&self, nics: &[Nic<'n>], node: &Node) -> Vec<Nic<'n>> {
-        if !selects(self.eip, node) {
+        if !self.eip.selects(node) {
             return Vec::new();
         }
         chosen_by_node(nics, node).or_else(|| self.choice.allows_other(nics)).unwrap_or_default()

@@ -14,12 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Node, Timestamp, TrafficPolicy};
+use ironlb_model::{IpFamily, Node, Served, Timestamp, TrafficPolicy};
 
 use crate::candidates::Candidates;
-use crate::judge::selects;
 use crate::memory::Proxied;
-use crate::vips::{Served, Vip};
+use crate::vips::Vip;
 use crate::{LocalView, Memory, ProxyAnswer, ProxyProbe, Snapshot};
 
 /// The usual limit of the wait for kube-proxy. Chosen, because kube-proxy programs a node once a second by default
@@ -58,7 +57,7 @@ pub(crate) fn update_waits(
             None => served.0.traffic_policy == TrafficPolicy::Cluster,
         };
 
-        for address in vip.served.iter().filter_map(|served| health_check_address(node, *served, vip.address)) {
+        for address in vip.holders.served.iter().filter_map(|served| health_check_address(node, *served, vip.address)) {
             let mut state = state_of(address);
             if let Proxied::WaitsSince(since) = state {
                 let probe = ProxyProbe { address, since };
@@ -66,7 +65,9 @@ pub(crate) fn update_waits(
                     (Some(ProxyAnswer::Serves), _) => Duration::ZERO,
                     (Some(ProxyAnswer::NotYet), OtherNodes::Serve) => LONGEST_WAIT,
                     // The other Services of the vip would have no route during the wait.
-                    (_, OtherNodes::None) if vip.in_bgp() && vip.served.iter().any(is_served_here) => Duration::ZERO,
+                    (_, OtherNodes::None) if vip.in_bgp() && vip.holders.served.iter().any(is_served_here) => {
+                        Duration::ZERO
+                    }
                     _ => KUBE_PROXY_WAIT,
                 };
                 if now.since(since) >= limit {
@@ -101,13 +102,13 @@ fn other_nodes(vip: &Vip<'_>, candidates: &Candidates<'_>, view: &LocalView) -> 
     };
 
     let family = IpFamily::of(vip.address);
-    let local = vip.served.iter().filter(|(service, _)| service.traffic_policy == TrafficPolicy::Local);
+    let local = vip.holders.served.iter().filter(|(service, _)| service.traffic_policy == TrafficPolicy::Local);
     let on_this_node = local.filter_map(|(_, endpoints)| *endpoints).filter(|all| all.usable_on(&view.node, family));
 
     let mut found = OtherNodes::None;
     for (n, other) in candidates.nodes.iter().enumerate().filter(|(n, _)| *n != own) {
         let has_pods = on_this_node.clone().all(|all| all.usable_on(other.name, family));
-        if has_pods && other.has_routes(eip, family) && selects(eip, other.node) {
+        if has_pods && other.has_routes(eip, family) && eip.selects(other.node) {
             if !candidates.is_better(own, n) {
                 return OtherNodes::Serve;
             }

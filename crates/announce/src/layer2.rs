@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use ironlb_model::{Candidacy, EipName, InterfaceName, NodeName, ServiceId};
+use ironlb_model::{Candidacy, EipName, InterfaceName, NodeName, NodeSet, ServiceId};
 
 use crate::candidates::Candidates;
-use crate::cause::Remark;
 use crate::elect::{VipCandidates, elect, rank};
 use crate::judge::Judge;
-use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
 use crate::serving::unserved;
 use crate::vips::Vip;
@@ -21,7 +19,8 @@ pub struct Layer2Spec {
     pub interface: InterfaceName,
     pub service: ServiceId,
     pub eip: EipName,
-    pub remarks: Vec<Remark>,
+    /// True if the node is drained, and no other node can announce the vip.
+    pub is_kept_despite_drain: bool,
 }
 
 /// The part of [`Announcements`](crate::Announcements) that follows from Layer 2. The lists of vips are sorted.
@@ -84,7 +83,7 @@ struct Standing<'a> {
     vip: &'a Vip<'a>,
     /// Why this node may not announce the vip.
     refusal: Option<WithholdCause>,
-    remarks: BTreeSet<Remark>,
+    is_kept_despite_drain: bool,
     /// If no node passes all rules: the nodes that pass the most. One of them reports its cause.
     nearest: Option<NodeSet>,
     /// Set if this node claims the vip when no better node does.
@@ -120,13 +119,14 @@ impl<'a> Round<'a> {
 
     /// Applies the rules to a vip. Returns the nodes that may own it, and the standing of this node.
     fn prepare_election(&mut self, vip: &'a Vip<'a>) -> (VipCandidates, Standing<'a>) {
-        let mut standing = Standing { vip, refusal: None, remarks: BTreeSet::new(), nearest: None, last_resort: None };
+        let mut standing =
+            Standing { vip, refusal: None, is_kept_despite_drain: false, nearest: None, last_resort: None };
         let judgment = match self.judge.judge(vip) {
             Ok(judgment) => judgment,
             // All nodes have this cause.
             Err(cause) => {
                 standing.refusal = Some(cause);
-                let nodes = self.candidates.none();
+                let nodes = self.candidates.index.none();
                 let tiers = Rc::clone(&self.candidates.tiers);
                 return (VipCandidates { vip: vip.address, nodes, tiers, owner: None }, standing);
             }
@@ -145,7 +145,7 @@ impl<'a> Round<'a> {
         let taker = self.takers.get(&vip.address).copied().filter(|taker| judgment.nodes.contains(*taker));
         let owner = taker.or(judgment.owner);
         let tiers = judgment.tiers();
-        standing.remarks = judgment.remarks;
+        standing.is_kept_despite_drain = judgment.is_kept_despite_drain;
         (VipCandidates { vip: vip.address, nodes: judgment.nodes, tiers, owner }, standing)
     }
 
@@ -190,17 +190,20 @@ impl<'a> Round<'a> {
 
     /// Records the vip as owned or withheld, and the cause if this node must report it.
     fn own_or_withhold(&mut self, standing: Standing<'_>, winner: Option<usize>, interface: Option<&InterfaceName>) {
-        let Standing { vip, refusal, remarks, nearest, .. } = standing;
+        let Standing { vip, refusal, is_kept_despite_drain, nearest, .. } = standing;
         let is_elected = winner.is_some() && winner == self.candidates.own;
 
         // One node reports on each vip: the winner, or else one of the nodes that pass the most rules.
         let is_reporter = if winner.is_some() {
             is_elected
         } else {
-            reports_for(nearest.as_ref().unwrap_or(&self.candidates.all), vip.address, self.candidates, self.view)
+            reports_for(nearest.as_ref().unwrap_or(&self.candidates.index.all), vip.address, self.candidates, self.view)
         };
         if is_reporter {
-            self.decision.clashes.extend(vip.clashes.iter().map(|clash| (vip.address, clash.clone())));
+            for &(service, older, port) in &vip.holders.clashes {
+                let clash = WithholdCause::PortClash { service: service.id.clone(), older: older.id.clone(), port };
+                self.decision.clashes.push((vip.address, clash));
+            }
         }
 
         if is_elected && let (Some(interface), Some(eip)) = (interface, &vip.eip) {
@@ -208,10 +211,10 @@ impl<'a> Round<'a> {
                 interface: interface.clone(),
                 service: vip.service.id.clone(),
                 eip: eip.name.clone(),
-                remarks: remarks.into_iter().collect(),
+                is_kept_despite_drain,
             };
             self.decision.owned.insert(vip.address, spec);
-            if vip.may_need_different_nodes() {
+            if vip.holders.may_need_different_nodes() {
                 let own = NodeSet::filtered(self.candidates.nodes.len(), |node| Some(node) == winner);
                 let causes = unserved(self.candidates, vip, &own);
                 self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));

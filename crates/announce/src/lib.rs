@@ -42,7 +42,6 @@ mod kube_proxy;
 mod layer2;
 mod local_view;
 mod memory;
-mod node_set;
 mod owners;
 mod rebalance;
 mod report;
@@ -54,8 +53,7 @@ mod step;
 mod vips;
 
 #[cfg(test)]
-#[path = "../tests/site/mod.rs"]
-mod site;
+use ironlb_sim::site;
 
 pub use bgp::{BgpIdentity, BgpPlan, Restarts, SHUTDOWN_WAIT, SessionSpec};
 pub use boot::Boot;
@@ -64,7 +62,8 @@ pub use changes::{changes_decision, changes_rules};
 pub use decide::Announcements;
 pub use drain::{Drain, drain};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
-pub use local_view::{Established, ExcludeLabel, LocalView, ProxyAnswer, ProxyProbe};
+pub use ironlb_model::ExcludeLabel;
+pub use local_view::{Established, LocalView, ProxyAnswer, ProxyProbe};
 pub use memory::Memory;
 pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;

@@ -5,34 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ironlb_model::{
-    BlockedPath, DefaultGateway, Health, InterfaceName, Interfaces, IpFamily, LinkQuality, MacAddr, NodeName, Prefix,
-    RouterIdentity, Timestamp,
+    BlockedPath, DefaultGateway, ExcludeLabel, Health, InterfaceName, Interfaces, IpFamily, LinkQuality, MacAddr,
+    NodeName, Prefix, RouterIdentity, Timestamp,
 };
-
-/// What the label `node.kubernetes.io/exclude-from-external-load-balancers` does (`--exclude-label`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub enum ExcludeLabel {
-    /// A node with the label announces a vip only if no other node can. kubeadm puts the label on every control-plane
-    /// node, and a cluster of one such node must work.
-    #[default]
-    LastResort,
-    /// A node with the label never announces.
-    Strict,
-    Ignore,
-}
-
-impl ExcludeLabel {
-    /// The setting in the arguments of the speakers' container.
-    #[must_use]
-    pub fn from_arguments(arguments: &[String]) -> Self {
-        let words = arguments.iter().flat_map(|argument| argument.splitn(2, '='));
-        match words.skip_while(|word| *word != "--exclude-label").nth(1) {
-            Some("strict") => Self::Strict,
-            Some("ignore") => Self::Ignore,
-            _ => Self::default(),
-        }
-    }
-}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Established {

@@ -4,13 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{NodeName, ServiceId, Snapshot, Timestamp};
+use ironlb_model::{NodeName, NodeSet, ServiceId, Snapshot, Timestamp};
 
 use crate::candidates::Candidates;
-use crate::cause::Remark;
 use crate::elect::best_of;
 use crate::judge::Judge;
-use crate::node_set::NodeSet;
 use crate::vips::{Vip, vips};
 use crate::{ExcludeLabel, LocalView, Memory};
 
@@ -91,7 +89,7 @@ fn group_by_best_nodes<'a>(
 
         let mut nodes = judgment.nodes.clone();
         // Without a subnet for the vip, the nodes may be on different LANs.
-        if judgment.remarks.contains(&Remark::OffSubnet) {
+        if judgment.is_off_subnet {
             if !may_be_misplaced {
                 continue;
             }

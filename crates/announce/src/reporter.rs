@@ -4,9 +4,10 @@
 
 use std::net::IpAddr;
 
+use ironlb_model::NodeSet;
+
 use crate::candidates::Candidates;
 use crate::elect::highest_scoring;
-use crate::node_set::NodeSet;
 use crate::{LocalView, WithholdCause};
 
 /// True if this node reports the vip for these nodes.

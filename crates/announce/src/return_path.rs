@@ -274,7 +274,6 @@ mod tests {
             others: BTreeSet::new(),
             has_better_node: false,
             withdraw_at: None,
-            remarks: Vec::new(),
         };
         let (own, vips) = (Err(crate::WithholdCause::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());
         let plan =

@@ -249,7 +249,8 @@ fn retried_vips(vips: &[Vip<'_>]) -> impl Iterator<Item = IpAddr> {
 ///
 /// With `Local`, a node uses only its own pods. With session affinity, kube-proxy chooses the same pod again.
 fn can_choose_another_node(vip: &Vip<'_>) -> bool {
-    vip.served
+    vip.holders
+        .served
         .iter()
         .filter(|(service, _)| service.traffic_policy == TrafficPolicy::Cluster && !service.has_affinity)
         .filter_map(|(_, endpoints)| *endpoints)
@@ -260,9 +261,10 @@ fn can_choose_another_node(vip: &Vip<'_>) -> bool {
 fn allowed_sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
     let mut sources = BTreeMap::new();
     let mut room = MAX_ELEMENTS;
-    let restricted = vips.iter().filter(|vip| vip.served.iter().all(|(service, _)| service.source_ranges.is_some()));
+    let restricted =
+        vips.iter().filter(|vip| vip.holders.served.iter().all(|(service, _)| service.source_ranges.is_some()));
     for vip in restricted {
-        let ranges = vip.served.iter().flat_map(|(service, _)| service.source_ranges.iter().flatten());
+        let ranges = vip.holders.served.iter().flat_map(|(service, _)| service.source_ranges.iter().flatten());
         let ranges = ranges.filter(|range| range.addr().is_ipv4() == vip.address.is_ipv4());
         let ranges: Vec<Prefix> = ranges.copied().take(room).collect();
         room -= ranges.len();

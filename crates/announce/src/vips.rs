@@ -6,14 +6,11 @@ use std::sync::Arc;
 
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, IpFamily, NodeName, Pools, Port, Reason,
+    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Holders, IpFamily, NodeName, Pools, Reason, Served,
     Service, is_subnet,
 };
 
-use crate::{Memory, Snapshot, WithholdCause};
-
-/// A Service and its endpoints.
-pub(crate) type Served<'a> = (&'a Service, Option<&'a Endpoints>);
+use crate::{Memory, Snapshot};
 
 /// An address of at least one Service that ironlb serves.
 #[derive(Debug)]
@@ -21,16 +18,9 @@ pub(crate) struct Vip<'a> {
     pub(crate) address: IpAddr,
     /// The Service that got the address first.
     pub(crate) service: &'a Service,
-    /// The Services for which the vip is announced, in the order in which they got it.
-    pub(crate) served: Vec<Served<'a>>,
-    /// A [`WithholdCause::PortClash`] for each other Service.
-    pub(crate) clashes: Vec<WithholdCause>,
+    pub(crate) holders: Holders<'a>,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub(crate) eip: Option<Arc<Eip>>,
-    pub(crate) is_eip_deleted: bool,
-    /// True if no endpoint is usable, and all Services have `ironlb.io/announce: Always`. Each node then serves the vip
-    /// by itself.
-    pub(crate) is_served_without_endpoints: bool,
     /// True if no node has announced the vip yet, and the Eip forbids conflicts with other hosts.
     pub(crate) is_new: bool,
     /// The node that has this address itself.
@@ -54,7 +44,7 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
     let pools = Pools::new(snapshot);
     let nodes = nodes_by_address(snapshot);
     let mut vips = Vec::new();
-    for of_address in holders(snapshot).chunk_by(|one, other| one.address == other.address) {
+    for of_address in holders(snapshot).chunk_by(|one, other| one.0 == other.0) {
         if let Some(vip) = vip_of(of_address, snapshot, memory, &pools, &nodes) {
             vips.push(vip);
         }
@@ -62,43 +52,20 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
     vips
 }
 
-/// A Service with one of its addresses.
-struct Holder<'a> {
-    address: IpAddr,
-    service: &'a Service,
-    endpoints: Option<&'a Endpoints>,
-}
-
-impl Holder<'_> {
-    fn is_served_without_endpoints(&self) -> bool {
-        self.service.is_always_announced
-            && !self.endpoints.is_some_and(|all| all.any_usable(IpFamily::of(self.address)))
-    }
-}
-
 /// The holders of all addresses of ironlb, in the order of the addresses.
-fn holders(snapshot: &Snapshot) -> Vec<Holder<'_>> {
+fn holders(snapshot: &Snapshot) -> Vec<(IpAddr, Served<'_>)> {
     let mut holders = Vec::new();
     let mut all_endpoints = snapshot.endpoints.iter().peekable();
     for (id, service) in &snapshot.services {
-        if service.deleting || !snapshot.settings.serves(service) {
-            continue;
-        }
-
         // Both maps have the same order, so one pass over both replaces a search for each Service.
         while all_endpoints.peek().is_some_and(|(other, _)| *other < id) {
             all_endpoints.next();
         }
         let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
-
-        for address in service.addresses() {
-            if is_announced_by_us(service, address) {
-                holders.push(Holder { address, service, endpoints });
-            }
-        }
+        holders.extend(service.vips(&snapshot.settings).map(|address| (address, (service.as_ref(), endpoints))));
     }
 
-    holders.sort_by_key(|holder| holder.address);
+    holders.sort_by_key(|(address, _)| *address);
     holders
 }
 
@@ -114,22 +81,20 @@ fn nodes_by_address(snapshot: &Snapshot) -> BTreeMap<IpAddr, &NodeName> {
 
 /// The vip for the holders of one address. `None` if no speaker should announce the address.
 fn vip_of<'a>(
-    holders: &[Holder<'a>],
+    holders: &[(IpAddr, Served<'a>)],
     snapshot: &Snapshot,
     memory: &Memory,
     pools: &Pools<'_>,
     nodes: &BTreeMap<IpAddr, &'a NodeName>,
 ) -> Option<Vip<'a>> {
-    let address = holders.first()?.address;
-    let all = holders.iter().map(|holder| (holder.service, holder.endpoints)).collect();
-    // Only Services that share an address can clash.
-    let (served, clashes) = if holders.len() > 1 { resolve_port_clashes(all) } else { (all, Vec::new()) };
-    let (service, _) = *served.first()?;
+    let (address, _) = *holders.first()?;
+    let holders = Holders::new(IpFamily::of(address), holders.iter().map(|(_, served)| *served).collect());
+    let (service, _) = *holders.served.first()?;
 
     // A vip outlives its Eip, with the last settings that this speaker has seen.
     let current_eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
     let known_eip = current_eip.or_else(|| memory.last_eip.get(&address)).cloned();
-    if is_announced_otherwise(address, &served, known_eip.as_deref(), snapshot) {
+    if is_announced_otherwise(address, &holders.served, known_eip.as_deref(), snapshot) {
         return None;
     }
 
@@ -137,13 +102,10 @@ fn vip_of<'a>(
     Some(Vip {
         address,
         service,
-        clashes,
         eip: known_eip.or_else(|| reconstruct_deleted_eip(snapshot, service, address).map(Arc::new)),
-        is_eip_deleted: current_eip.is_none(),
-        is_served_without_endpoints: holders.iter().all(Holder::is_served_without_endpoints),
-        is_new: is_enforced && served.iter().all(|(service, _)| service.record.unannounced.contains(&address)),
+        is_new: is_enforced && holders.served.iter().all(|(service, _)| service.record.unannounced.contains(&address)),
         node: nodes.get(&address).copied(),
-        served,
+        holders,
     })
 }
 
@@ -159,37 +121,6 @@ fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&E
         // The deletion of an Eip that only allocates must not start an announcement.
         None => served.first().is_some_and(|(service, _)| service.shows_external()),
     }
-}
-
-/// True if ironlb or OpenELB allocated this address to the Service. Another load balancer announces the addresses that
-/// it wrote itself.
-fn is_announced_by_us(service: &Service, vip: IpAddr) -> bool {
-    let has_record = service.addresses().any(|address| service.was_allocated(address));
-    // Without a record, a user or a GitOps tool may have changed the annotation. An announced address stays announced
-    // until the controller has corrected the annotation.
-    if has_record { service.was_allocated(vip) } else { service.is_assigned() }
-}
-
-/// The Services for which a vip is announced, and a reason for each other Service.
-///
-/// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the same
-/// time, and users change ports. Then the Service that got the address first is served.
-fn resolve_port_clashes(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<WithholdCause>) {
-    holders.sort_by(|(a, _), (b, _)| a.compare_allocation_time(b));
-    holders.dedup_by_key(|(service, _)| &service.id);
-
-    let mut served = Vec::new();
-    let mut clashes = Vec::new();
-    let mut users: BTreeMap<Port, &Service> = BTreeMap::new();
-    for (service, endpoints) in holders {
-        if let Some((port, older)) = service.ports.iter().find_map(|port| Some((*port, users.get(port)?))) {
-            clashes.push(WithholdCause::PortClash { service: service.id.clone(), older: older.id.clone(), port });
-        } else {
-            users.extend(service.ports.iter().map(|port| (*port, service)));
-            served.push((service, endpoints));
-        }
-    }
-    (served, clashes)
 }
 
 /// Settings for a vip whose Eip was deleted before this speaker started: both protocols if the Service shows both.
@@ -266,12 +197,13 @@ mod tests {
         let with_port = |created: u16, number: u16| Service {
             id: ironlb_model::ServiceId::new("default", &format!("s{created}")),
             created: ironlb_model::WallTime(created.into()),
-            ports: [Port { transport: ironlb_model::Transport::Tcp, number }].into(),
+            ports: [ironlb_model::Port { transport: ironlb_model::Transport::Tcp, number }].into(),
             ..template.clone()
         };
         let services: Vec<Service> = (1..65_000).map(|n| with_port(n, n)).chain([with_port(65_000, 7)]).collect();
-        let (served, clashes) = resolve_port_clashes(services.iter().map(|service| (service, None)).collect());
-        let [WithholdCause::PortClash { service, older, .. }] = clashes.as_slice() else { panic!("{clashes:?}") };
-        assert_eq!((served.len(), service, older), (64_999, &services[64_999].id, &services[6].id));
+        let Holders { served, clashes, .. } =
+            Holders::new(IpFamily::V4, services.iter().map(|service| (service, None)).collect());
+        let [(service, older, _)] = clashes.as_slice() else { panic!("{clashes:?}") };
+        assert_eq!((served.len(), &service.id, &older.id), (64_999, &services[64_999].id, &services[6].id));
     }
 }

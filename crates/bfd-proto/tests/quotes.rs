@@ -1,14 +1,10 @@
 //! Each RFC rule that is quoted in the code must also be quoted above a test. Each quote above a test must be in the
 //! code.
-#![expect(clippy::disallowed_methods, reason = "it looks at this crate's own text")]
-
-#[path = "quotes/check.rs"]
-mod check;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use check::{faults, of_crate, quotes};
+use ironlb_sim::quotes::{faults, of_crate, quotes};
 
 #[test]
 fn each_sentence_has_its_line_and_its_test() {

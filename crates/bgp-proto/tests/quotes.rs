@@ -2,12 +2,9 @@
 //! a test is also quoted at code. `specs/exceptions` lists the sentences that ironlb does not follow, with the reasons.
 #![expect(clippy::disallowed_methods, reason = "the test reads this crate's source files")]
 
-#[path = "../../bfd-proto/tests/quotes/check.rs"]
-mod check;
-
 use std::path::Path;
 
-use check::{Quote, faults, of_crate, quotes};
+use ironlb_sim::quotes::{Quote, faults, of_crate, quotes};
 
 /// Reads `specs/exceptions`. Each file has one sentence that ironlb does not follow on purpose. Returns the section and
 /// the words of each sentence, and the errors in the files.

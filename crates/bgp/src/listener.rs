@@ -198,16 +198,14 @@ fn set_keys(listener: &TcpListener, is_v6: bool, before: &Keys, wanted: &Keys) -
 }
 
 #[cfg(test)]
-#[path = "../../telemetry/tests/admin/without_ipv6.rs"]
-mod without_ipv6;
-
-#[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn every_default_socket_opens_on_a_node_without_ipv6() {
-        without_ipv6::run(async {
+        ironlb_sim::without_ipv6::run(|| {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let _context = runtime.enter();
             let sockets = sockets_of(&crate::Listener { port: 0, addresses: Vec::new() });
             assert_eq!(sockets, [SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0))]);
             open(sockets[0]).unwrap();

@@ -13,7 +13,7 @@ use ironlb_model::{
     SpeakerReport, TrafficPolicy, is_same_lan, subnets,
 };
 
-use crate::obstacle::{Obstacle, Protocol, is_selected, obstacle};
+use crate::obstacle::{Obstacle, Protocol, obstacle};
 use crate::text::{MAX_NAMED, joined};
 
 /// A reason of the condition `ironlb.io/Announced`, and its message.
@@ -125,7 +125,7 @@ impl<'a> Causes<'a> {
     /// The running speakers on the nodes that the Eip of this vip selects.
     pub(crate) fn speakers_of(&self, vip: &Vip) -> impl Iterator<Item = &'a SpeakerReport> {
         let eip = self.eip(vip);
-        let is_able = move |node| self.snapshot.is_alive(node) && eip.is_some_and(|eip| is_selected(node, eip));
+        let is_able = move |node| self.snapshot.is_alive(node) && eip.is_some_and(|eip| eip.selects(node));
         self.reports().filter(move |(node, report)| report.ready && is_able(*node)).map(|(_, report)| report)
     }
 
@@ -138,7 +138,7 @@ impl<'a> Causes<'a> {
     /// The cause if each node that the Eip selects has an obstacle. It names the nodes that are nearest to announcing.
     fn cause_on_all_nodes(&self, eip: &Eip, protocol: Protocol) -> Option<Found> {
         let mut obstacles = Vec::new();
-        for node in self.snapshot.nodes.values().filter(|node| is_selected(node, eip)) {
+        for node in self.snapshot.nodes.values().filter(|node| eip.selects(node)) {
             obstacles.push((&node.name, obstacle(self.snapshot, node, eip, protocol)?));
         }
 
@@ -193,7 +193,7 @@ impl<'a> Causes<'a> {
 
         let subnets = index.prefix_lengths.iter().filter_map(|length| Prefix::new(vip.address, *length).ok());
         let nics = subnets.filter_map(|subnet| index.nics.get(&subnet.trunc())).flatten();
-        nics.filter(|(node, nic)| is_selected(node, eip) && allows_interface(eip, nic)).copied().collect()
+        nics.filter(|(node, nic)| eip.selects(node) && allows_interface(eip, nic)).copied().collect()
     }
 
     fn index_subnets(&self) -> Subnets<'a> {
@@ -221,14 +221,8 @@ fn omits_reasons(report: &SpeakerReport) -> bool {
 
 fn allows_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
     let is_called = |name: &InterfaceName| nic.name == *name || nic.alternative_names.contains(name);
-    if !eip.interfaces.is_empty() {
-        return eip.interfaces.iter().any(is_called);
-    }
-    match &eip.interface {
-        InterfaceChoice::BySubnet => true,
-        InterfaceChoice::Named(name) => is_called(name),
-        InterfaceChoice::CanReach(_) => false,
-    }
+    eip.named_interfaces().iter().any(is_called)
+        || (eip.interfaces.is_empty() && eip.interface == InterfaceChoice::BySubnet)
 }
 
 fn is_usable(snapshot: &Snapshot, (node, nic): &Nic<'_>) -> bool {

@@ -1,8 +1,12 @@
-//! What keeps a node from announcing, as far as its objects show it.
+//! What keeps a node from announcing, as far as its objects show it. The rules are in `crates/model/src/eligibility.rs`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use ironlb_model::{DrainCause, Eip, EipName, InterfaceName, Node, NodeName, Reason, Snapshot, SpeakerReport};
+use ironlb_model::{
+    Choices, DrainCause, Eip, EipName, Holders, InterfaceName, Node, NodeIndex, NodeName, NodeRank, NodeSet, Reason,
+    Service, Snapshot, SpeakerReport,
+};
 
 /// One of the two ways to announce a vip. An Eip may have both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,8 +55,7 @@ impl Obstacle {
     pub fn reason(&self) -> Reason {
         match self {
             Self::NodeNotReady => Reason::NodeNotReady,
-            Self::NoSpeaker => Reason::SpeakerNotReady,
-            Self::SpeakerNotReady => Reason::SpeakerNotReady,
+            Self::NoSpeaker | Self::SpeakerNotReady => Reason::SpeakerNotReady,
             Self::NodeNotSelected(_) => Reason::NodeNotSelected,
             Self::NoEndpoints => Reason::NoEndpoints,
             Self::InterfaceDown(_) => Reason::InterfaceDown,
@@ -61,8 +64,7 @@ impl Obstacle {
             Self::NoBgpPeer => Reason::NoBgpPeer,
             Self::NoSession(_) => Reason::BgpSessionDown,
             Self::Draining(_) => Reason::NodeDrained,
-            Self::OthersPreferred => Reason::OtherNodePreferred,
-            Self::NodeBooting => Reason::OtherNodePreferred,
+            Self::OthersPreferred | Self::NodeBooting => Reason::OtherNodePreferred,
             Self::NotListed => Reason::StatusTruncated,
             Self::SharedWithLocal => Reason::Shared,
             Self::NotYetAnnounced => Reason::NotYetAnnounced,
@@ -121,16 +123,12 @@ impl fmt::Display for Obstacle {
     }
 }
 
-pub(crate) fn is_selected(node: &Node, eip: &Eip) -> bool {
-    eip.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
-}
-
 /// The nodes of each entry of `layer2.preferredNodeSelectors`, without those that the Eip does not select.
 pub(crate) fn preferred_nodes(snapshot: &Snapshot, eip: &Eip) -> Vec<Vec<NodeName>> {
     let mut groups = vec![Vec::new(); eip.preferred_nodes.len()];
     for node in snapshot.nodes.values() {
         if let Some(position) = eip.preference_for(node)
-            && is_selected(node, eip)
+            && eip.selects(node)
         {
             groups[position].push(node.name.clone());
         }
@@ -155,7 +153,7 @@ pub(crate) fn node_obstacle(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Opti
         None => Some(Obstacle::NoSpeaker),
         Some(_) if !snapshot.is_alive(node) => Some(Obstacle::NodeNotReady),
         Some(report) if !report.ready => Some(Obstacle::SpeakerNotReady),
-        Some(_) => (!is_selected(node, eip)).then(|| Obstacle::NodeNotSelected(eip.name.clone())),
+        Some(_) => (!eip.selects(node)).then(|| Obstacle::NodeNotSelected(eip.name.clone())),
     }
 }
 
@@ -167,4 +165,32 @@ pub(crate) fn session_obstacle(report: &SpeakerReport, eip: &Eip) -> Option<Obst
     let down = report.bgp.down.iter().filter(|(peer, _)| may_have(peer));
     let down: Vec<(String, Option<String>)> = down.map(|(peer, why)| (peer.clone(), why.clone())).collect();
     Some(if down.is_empty() { Obstacle::NoBgpPeer } else { Obstacle::NoSession(down) })
+}
+
+/// The objects do not show since when a condition lasts, so it counts at once.
+pub(crate) fn rank(node: &Node) -> NodeRank {
+    NodeRank::of(node, node.excluded, !node.ready, node.network_unavailable)
+}
+
+/// The nodes that the endpoints of the holders keep from announcing a vip of `service`.
+pub(crate) fn endpoint_obstacles<'a>(
+    snapshot: &'a Snapshot,
+    holders: &Holders<'_>,
+    service: &Service,
+    is_able: impl Fn(&Node) -> bool,
+) -> BTreeMap<&'a NodeName, Obstacle> {
+    let nodes: Vec<_> = snapshot.nodes.values().collect();
+    let index = NodeIndex::new(snapshot.nodes.keys());
+    let preferred = vec![NodeSet::of(&nodes, |node| node.drain.is_none())];
+    let allowed =
+        holders.nodes_with_endpoint(&index, || Choices { able: NodeSet::of(&nodes, |node| is_able(node)), preferred });
+    let serving = holders.nodes_by_service(&index).find(|(one, _)| one.id == service.id);
+
+    let obstacle = |n| match (&allowed, &serving) {
+        (None, _) => Some(Obstacle::NoEndpoints),
+        (Some(allowed), _) if allowed.contains(n) => None,
+        (_, Some((_, serving))) if !serving.contains(n) => Some(Obstacle::NoLocalEndpoint),
+        _ => Some(Obstacle::SharedWithLocal),
+    };
+    snapshot.nodes.keys().zip(0..).filter_map(|(name, n)| Some((name, obstacle(n)?))).collect()
 }

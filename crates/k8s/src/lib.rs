@@ -45,6 +45,7 @@ pub use leases::speaker_leases::{Holder, SpeakerLease, expire_reports};
 pub use metrics::{API_METRICS, ApiUse};
 pub use search::trusted::TrustedNamespaces;
 pub use stores::{Scope, Stores};
+pub use sync::send_if_changed;
 pub use write::Writer;
 pub use write::events::{Events, Reporter};
 pub use write::outcome::Outcome;

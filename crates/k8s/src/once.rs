@@ -110,10 +110,8 @@ pub async fn read_cluster(
 
 async fn list_slices(client: &Client, endpoints_of: EndpointsOf<'_>) -> Result<Arc<Store<EndpointSlices>>, WatchError> {
     match endpoints_of {
-        EndpointsOf::One(id) => {
-            let labels = format!("kubernetes.io/service-name={}", id.name);
-            list_selected(client, |client| Api::namespaced(client, id.namespace.as_str()), Some(labels)).await
-        }
+        // Also those of the Services with which it may share its nodes.
+        EndpointsOf::One(id) => list_selected(client, |api| Api::namespaced(api, id.namespace.as_str()), None).await,
         EndpointsOf::All => list_all::<EndpointSlices>(client).await,
         EndpointsOf::None => Ok(Arc::new(Store::new(Signal::default()))),
     }

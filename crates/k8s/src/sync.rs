@@ -10,7 +10,7 @@ pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Wakes the receivers only if `value` differs from the current value.
-pub(crate) fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+pub fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
     sender.send_if_modified(|current| {
         let has_changed = *current != value;
         *current = value;

@@ -224,10 +224,7 @@ pub fn interfaces(snapshot: &Snapshot, is_installed: bool) -> Vec<(Severity, Str
 fn uncertain_interface(snapshot: &Snapshot, eip: &Eip) -> Option<(Severity, String)> {
     let mut subnets = Vec::new();
     let mut undecided = Vec::new();
-    for node in snapshot.nodes.values() {
-        if eip.node_selector.as_ref().is_some_and(|selector| !selector.matches(&node.labels)) {
-            continue;
-        }
+    for node in snapshot.nodes.values().filter(|node| eip.selects(node)) {
         for nic in interfaces_with_carrier(snapshot, node) {
             subnets.extend(nic.prefixes.iter().copied().filter(is_subnet).map(AddressRange::prefix));
         }

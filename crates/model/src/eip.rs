@@ -220,6 +220,12 @@ pub struct Eip {
 }
 
 impl Eip {
+    /// True if `spec.nodeSelector` lets the node announce the addresses.
+    #[must_use]
+    pub fn selects(&self, node: &Node) -> bool {
+        self.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
+    }
+
     /// The interfaces for Layer 2 that the Eip names. The first is best.
     #[must_use]
     pub fn named_interfaces(&self) -> &[InterfaceName] {

@@ -11,7 +11,7 @@ use crate::well_known::annotation;
 use crate::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN};
 use crate::{
     EipName, IpFamily, Labels, Prefix, Reason, Record, RequestDetails, RequestSource, ResourceVersion, ServiceId,
-    WallTime,
+    Settings, WallTime,
 };
 
 /// A list that mostly has one element, and then needs no memory on the heap.
@@ -234,6 +234,16 @@ impl Service {
             IngressAddress::Ip(address) => Some(*address),
             IngressAddress::Foreign(_) => None,
         })
+    }
+
+    /// The addresses that speakers announce: those from ironlb or OpenELB. Another load balancer announces its own.
+    pub fn vips(&self, settings: &Settings) -> impl Iterator<Item = IpAddr> + '_ {
+        let is_served = !self.deleting && settings.serves(self);
+        // Without a record, a user or a GitOps tool may have changed the annotation. An announced address stays announced
+        // until the controller has corrected the annotation.
+        let has_record = self.addresses().any(|address| self.was_allocated(address));
+        self.addresses()
+            .filter(move |vip| is_served && if has_record { self.was_allocated(*vip) } else { self.is_assigned() })
     }
 
     /// The key by which the Service shares an address without naming it.

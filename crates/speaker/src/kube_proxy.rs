@@ -4,12 +4,18 @@
 //! Also asks now and then whether kube-proxy works at all, and with which settings.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use futures::{StreamExt as _, stream};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper::header::HOST;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
 use ironlb_announce::{ProxyAnswer, ProxyMode, ProxyProbe};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use ironlb_k8s::send_if_changed;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -31,10 +37,10 @@ const HEALTH: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1025
 const METRICS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10249);
 
 /// In bytes. Chosen: on k3s, `/configz` also has the configuration of the kubelet, and needs about 6 KiB.
-const LONGEST_RESPONSE: u64 = 65_536;
+const LONGEST_RESPONSE: usize = 65_536;
 
 /// The same for `/metrics`. Chosen: the page of kube-proxy has 100 kB, and on k3s also has the metrics of the kubelet.
-const LONGEST_METRICS: u64 = 4 << 20;
+const LONGEST_METRICS: usize = 4 << 20;
 
 /// The time of day at which kube-proxy last got a change. It stands still at rest and without the API server.
 const LAST_CHANGE: &str = "kubeproxy_sync_proxy_rules_last_queued_timestamp_seconds";
@@ -156,20 +162,8 @@ async fn is_healthy(address: SocketAddr) -> bool {
 
 /// Asks each probe once.
 async fn ask_each(probes: Vec<ProxyProbe>) -> Answers {
-    let mut probes = probes.into_iter();
-    let mut answers = Answers::new();
-    let mut requests = JoinSet::new();
-    loop {
-        while requests.len() < AT_ONCE
-            && let Some(probe) = probes.next()
-        {
-            requests.spawn(async move { Some((probe, answer_of(probe.address).await?)) });
-        }
-        match requests.join_next().await {
-            Some(answer) => answers.extend(answer.ok().flatten()),
-            None => return answers,
-        }
-    }
+    let requests = stream::iter(probes).map(|probe| async move { Some((probe, answer_of(probe.address).await?)) });
+    requests.buffer_unordered(AT_ONCE).filter_map(std::future::ready).collect().await
 }
 
 /// `None` if the port gives no answer of kube-proxy. Another proxy may not listen there.
@@ -249,40 +243,40 @@ fn masquerade_mark(configuration: &str, mode: &str) -> Option<u32> {
     1_u32.checked_shl(bit.try_into().ok()?)
 }
 
-fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
-    sender.send_if_modified(|known| {
-        let has_changed = *known != value;
-        *known = value;
-        has_changed
-    });
-}
-
 /// The status and the start of the body. `None` without a response.
 async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
     get_up_to(LONGEST_RESPONSE, address, path, within).await
 }
 
-async fn get_up_to(bytes: u64, address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
+/// A plain connection uses no proxy, and follows no redirect.
+async fn get_up_to(bytes: usize, address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
     let response = async {
-        let mut stream = TcpStream::connect(address).await?;
-        // With HTTP/1.0, a long body is not split into chunks, and the server closes the connection.
-        let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
-        stream.write_all(request.as_bytes()).await?;
-        let mut response = String::new();
-        stream.take(bytes).read_to_string(&mut response).await?;
-        io::Result::Ok(response)
+        let stream = TokioIo::new(TcpStream::connect(address).await.ok()?);
+        let (mut sender, connection) =
+            http1::Builder::new().max_buf_size(LONGEST_RESPONSE).handshake(stream).await.ok()?;
+        let request = Request::get(path).header(HOST, address.to_string()).body(String::new()).ok()?;
+        // The connection ends with `sender`.
+        let exchange = async move { start_of(sender.send_request(request).await.ok()?, bytes).await };
+        tokio::join!(exchange, connection).0
     };
-    let response = timeout(within, response).await.ok()?.ok()?;
+    timeout(within, response).await.ok()?
+}
 
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    let status = head.split_whitespace().nth(1)?.parse().ok()?;
-    Some((status, body.to_owned()))
+async fn start_of(mut response: Response<Incoming>, bytes: usize) -> Option<(u16, String)> {
+    let mut body = Vec::new();
+    while body.len() < bytes
+        && let Some(frame) = response.frame().await
+    {
+        body.extend(frame.ok()?.into_data().unwrap_or_default());
+    }
+    body.truncate(bytes);
+    Some((response.status().as_u16(), String::from_utf8(body).ok()?))
 }
 
 #[cfg(test)]
 mod tests {
     use ironlb_model::Timestamp;
-    use tokio::io::{AsyncBufReadExt as _, BufReader};
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
     use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
@@ -301,7 +295,7 @@ mod tests {
         for status in statuses {
             let (mut stream, head) = accept(listener).await;
             assert!(
-                head.starts_with("GET /healthz HTTP/1.0\r\n") || head.starts_with("GET /livez HTTP/1.0\r\n"),
+                head.starts_with("GET /healthz HTTP/1.1\r\n") || head.starts_with("GET /livez HTTP/1.1\r\n"),
                 "{head}"
             );
             let body = r#"{"service": {"namespace": "default", "name": "web"}, "localEndpoints": 1}"#;

@@ -2,10 +2,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use ironlb_model::{Asn, Neighbor, Peering};
-
-#[expect(dead_code, reason = "other crates' tests use the rest")]
-#[path = "../../announce/tests/site/mod.rs"]
-pub(crate) mod site;
+pub(crate) use ironlb_sim::site;
 
 pub(crate) fn peering() -> Peering {
     Peering::new(Neighbor::Address(site::ip("192.0.2.254")), Asn::new(65_000).expect("a literal"))

@@ -1,9 +1,6 @@
 //! Tests of the admin server with its users: the kubelet's exec probe, Prometheus, and a second process on the node.
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
-#[path = "admin/without_ipv6.rs"]
-mod without_ipv6;
-
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -255,5 +252,11 @@ async fn ipv4_client_reads_metrics() {
 #[tokio::test]
 async fn default_address_serves_ipv4_with_and_without_ipv6() {
     ipv4_client_reads_metrics().await;
-    without_ipv6::run(ipv4_client_reads_metrics());
+    ironlb_sim::without_ipv6::run(|| {
+        tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap()
+            .block_on(ipv4_client_reads_metrics());
+    });
 }

@@ -1,5 +1,5 @@
 //! Values and random clusters for the tests of the crates that decide. Also the effect of a write on an object, as on
-//! the API server.
+//! the API server, and other helpers that the tests of several crates need.
 //!
 //! Everything that does not matter for a test has a default. The product never uses this crate.
 
@@ -7,6 +7,10 @@
 #![expect(clippy::missing_panics_doc, reason = "a panic here means that the test itself is wrong")]
 
 mod any;
+pub mod quotes;
+pub mod site;
+#[cfg(target_os = "linux")]
+pub mod without_ipv6;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, IpFamily, NodeName, PodKey, ServiceId, Timestamp};
+use ironlb_model::{Eip, IpFamily, NodeName, NodeSet, PodKey, ServiceId, Timestamp};
 
 use super::SHUTDOWN_WAIT;
 use super::identity::{default_conf, rack_of};
 use super::routers::Routers;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
-use crate::cause::Remark;
 use crate::judge::{Judge, Judgment};
-use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
 use crate::{LocalView, Memory, Snapshot, WithholdCause};
@@ -40,7 +38,6 @@ pub struct VipRoute {
     pub is_last_resort: bool,
     /// Until this time, this node advertises the vip with GRACEFUL_SHUTDOWN. Then it withdraws the vip.
     pub withdraw_at: Option<Timestamp>,
-    pub remarks: Vec<Remark>,
 }
 
 /// The vips that this node advertises, and why it does not advertise the others.
@@ -148,7 +145,7 @@ impl<'a> Inputs<'a> {
         Self {
             routers: may_rely_on_others.then(|| Routers::new(snapshot, candidates, sessions)),
             better,
-            stand_ins: stand_ins.unwrap_or_else(|| candidates.none()),
+            stand_ins: stand_ins.unwrap_or_else(|| candidates.index.none()),
             without_session: nodes_without_session(snapshot, candidates, sessions),
             of_rack: nodes_of_own_rack(snapshot, candidates),
             view,
@@ -163,7 +160,7 @@ impl<'a> Inputs<'a> {
         let Self { view, candidates, .. } = *self;
         let has_session = self.sessions.keys().any(|peer| eip.routes.allows(peer));
         let Some(routers) = &self.routers else {
-            return EipFacts { has_session, served_by: Vec::new(), better_with_session: candidates.none() };
+            return EipFacts { has_session, served_by: Vec::new(), better_with_session: candidates.index.none() };
         };
 
         let mut better_with_session = routers.nodes_with_session(eip, family, candidates);
@@ -193,7 +190,7 @@ impl<'a> Inputs<'a> {
         self.check_ready(vip, &judgment, facts)?;
         let Self { view, candidates, .. } = *self;
         let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
-        let Judgment { eip, nodes, mut remarks, .. } = judgment;
+        let Judgment { eip, nodes, .. } = judgment;
 
         // A route that this node leaves to better nodes stays until its graceful shutdown has ended.
         let mut withdraw_at = None;
@@ -203,21 +200,18 @@ impl<'a> Inputs<'a> {
             if withdraw_at.is_none() {
                 return Err(reason);
             }
-        } else if is_drained {
-            remarks.insert(Remark::DrainRefusedLast);
         }
 
         Ok(VipRoute {
             eip: Arc::clone(eip),
             service: vip.service.id.clone(),
-            is_local: vip.has_local_service(),
-            weight: (vip.is_local() && eip.routes.weighted).then(|| weight(view, vip)),
+            is_local: vip.holders.any_local(),
+            weight: (vip.holders.are_local() && eip.routes.weighted).then(|| weight(view, vip)),
             others: self.other_next_hops(own, &nodes),
             has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
             is_drained,
             is_last_resort: candidates.faults.lowers_preference(vip),
             withdraw_at,
-            remarks: remarks.into_iter().collect(),
         })
     }
 
@@ -277,7 +271,7 @@ fn nodes_of_own_rack(snapshot: &Snapshot, candidates: &Candidates<'_>) -> NodeSe
     {
         return NodeSet::of(&candidates.nodes, |candidate| rack_of(candidate.node, conf) == Some(rack));
     }
-    candidates.all.clone()
+    candidates.index.all.clone()
 }
 
 fn nodes_without_session(
@@ -285,10 +279,10 @@ fn nodes_without_session(
     candidates: &Candidates<'_>,
     sessions: &BTreeMap<String, SessionSpec>,
 ) -> NodeSet {
-    let mut nodes = candidates.none();
+    let mut nodes = candidates.index.none();
     for name in sessions.values().flat_map(|session| &session.unselected) {
         let is_booting = snapshot.speakers.get(name).is_some_and(|report| report.bgp.booting);
-        if !is_booting && let Some(n) = candidates.index_of(name) {
+        if !is_booting && let Some(n) = candidates.index.get(name) {
             nodes.insert(n);
         }
     }
@@ -297,7 +291,7 @@ fn nodes_without_session(
 
 /// The number of pods on this node that can take a connection to the vip. Services that share the vip may share pods.
 fn weight(view: &LocalView, vip: &Vip<'_>) -> u32 {
-    let endpoints = vip.served.iter().filter_map(|(_, endpoints)| *endpoints);
+    let endpoints = vip.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
     let pods: BTreeSet<PodKey> =
         endpoints.flat_map(|all| all.usable_pods(&view.node, IpFamily::of(vip.address))).collect();
     pods.len().try_into().unwrap_or(u32::MAX)

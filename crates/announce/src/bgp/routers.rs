@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ironlb_model::{Eip, IpFamily, Neighbor, RouterIdentity};
+use ironlb_model::{Eip, IpFamily, Neighbor, NodeSet, RouterIdentity};
 
 use super::identity::has_next_hop;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
-use crate::node_set::NodeSet;
 use crate::{LocalView, Snapshot};
 
 /// The sessions of this node, and those that the other nodes report.
@@ -60,7 +59,7 @@ impl<'a> Routers<'a> {
 
     /// The other nodes that can advertise the vips of an Eip and family to at least one router.
     pub(super) fn nodes_with_session(&self, eip: &Eip, family: IpFamily, candidates: &Candidates<'_>) -> NodeSet {
-        let mut nodes = candidates.none();
+        let mut nodes = candidates.index.none();
         for other in self.sessions_carrying(eip, family) {
             nodes.insert(other.node);
         }
@@ -82,7 +81,7 @@ impl<'a> Routers<'a> {
         let mut up = Vec::new();
         let mut expected = Vec::new();
         for (peer, session) in self.own.iter().filter(|(peer, _)| eip.routes.allows(peer)) {
-            let mut nodes = candidates.none();
+            let mut nodes = candidates.index.none();
             for other in self.sessions_carrying(eip, family).filter(|other| is_same_router(peer, session, other)) {
                 nodes.insert(other.node);
             }

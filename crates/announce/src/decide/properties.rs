@@ -7,7 +7,6 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::ExcludeLabel;
-use crate::cause::Remark;
 use crate::site::{
     edit_eip, edit_node, filled_and_trimmed, interface, interfaces, ip, node_name, put_endpoints, put_service, report,
     service, site, vip,
@@ -205,8 +204,7 @@ fn only_vips_of_a_leaving_node_move(site: &Site, decide: Decide) -> Result<(), S
         for (vip, owner) in owners.iter().filter(|(_, owner)| **owner != leaver) {
             // A drained owner kept its vip because no other node could announce it. The decision on such a vip may
             // change now, so the test ignores these vips.
-            let was_last =
-                before.iter().any(|f| f.layer2.get(vip).is_some_and(|s| s.remarks.contains(&Remark::DrainRefusedLast)));
+            let was_last = before.iter().any(|f| f.layer2.get(vip).is_some_and(|s| s.is_kept_despite_drain));
             if !was_last && owners_of(&left, &after, *vip) != std::slice::from_ref(owner) {
                 return Err(format!("{vip} left {owner} when {leaver} went"));
             }

@@ -6,7 +6,6 @@ use ironlb_model::{
 };
 
 use super::*;
-use crate::cause::Remark;
 use crate::site::{
     edit_eip, edit_node, edit_service, eip, endpoint, interface, interfaces, ip, node_address, node_name,
     put_endpoints, put_service, reports, service, site, vip,
@@ -314,7 +313,7 @@ fn only_nodes_on_the_subnet_are_taken_if_there_are_any() {
     }
     let found = decide(&site, &views[1], &Memory::default(), NOW);
     let spec = found.layer2.get(&vip(0)).unwrap();
-    assert_eq!((spec.interface.as_str(), spec.remarks.as_slice()), ("eth0", &[Remark::OffSubnet][..]));
+    assert_eq!(spec.interface.as_str(), "eth0");
 }
 
 #[test]
@@ -389,7 +388,7 @@ fn a_drained_node_leaves_its_vip_if_another_node_can_announce_it() {
     assert_eq!(reason_at(0, 2, &site), "Draining");
     edit_node(&mut site, 1, |n| n.drain = Some(DrainCause::OutOfService));
     let found = decide(&site, &views[0], &Memory::default(), NOW);
-    assert_eq!(found.layer2.get(&vip(0)).unwrap().remarks, [Remark::DrainRefusedLast]);
+    assert!(found.layer2[&vip(0)].is_kept_despite_drain);
 }
 
 #[test]
@@ -398,10 +397,9 @@ fn vip_of_a_deleted_eip_keeps_its_last_settings() {
     edit_eip(&mut site, |e| e.announcement = Announcement::Vip);
     let mut memory = Memory::default();
     let seen = crate::step(&site, &view(0, 1), &mut memory, NOW);
-    assert_eq!(seen.announcements.layer2.get(&vip(0)).unwrap().remarks, [Remark::VipAsLayer2]);
     site.eips.clear();
     let found = crate::step(&site, &view(0, 1), &mut memory, NOW).announcements;
-    assert_eq!(found.layer2.get(&vip(0)).unwrap().remarks, [Remark::PoolMissing, Remark::VipAsLayer2]);
+    assert_eq!(found.layer2[&vip(0)], seen.announcements.layer2[&vip(0)]);
     assert_eq!(found.interfaces, ["eth0".into()].into(), "speakers still hear each other there");
     assert_eq!(decide_at(0, 1, &site).withheld.get(&vip(0)), Some(&WithholdCause::NoPool), "the Eip was never seen");
 }

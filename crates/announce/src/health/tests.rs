@@ -37,7 +37,7 @@ fn candidacy(site: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timest
 #[test]
 fn a_vip_moves_only_to_a_node_that_reaches_an_endpoint() {
     use Carrier::{Lost, Recovering};
-    use TrafficPolicy::{Cluster, Local};
+    use ironlb_model::TrafficPolicy::{Cluster, Local};
     for (health, policy, pods, owner, moves) in [
         (carrier(Lost), Cluster, &[1][..], 0, true),
         (carrier(Lost), Cluster, &[0, 1], 0, true),

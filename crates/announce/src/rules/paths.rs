@@ -246,7 +246,7 @@ struct VipGroup<'a> {
 
 impl<'a> VipGroup<'a> {
     fn add_targets(&mut self, vip: &Vip<'a>) {
-        for (service, _) in &vip.served {
+        for (service, _) in &vip.holders.served {
             for port in service.ports.iter().filter(|port| port.transport == Transport::Tcp) {
                 let targets = self.targets.entry(&service.id.namespace).or_default();
                 targets.push(SocketAddr::new(vip.address, port.number));

@@ -65,7 +65,7 @@ pub(crate) fn has_pod_failover(vip: IpAddr, service: &Service, endpoints: &Endpo
 pub(super) fn candidates<'a>(vips: &[Vip<'a>]) -> Vec<Candidate<'a>> {
     let mut candidates = Vec::new();
     for vip in vips {
-        let served = vip.served.iter();
+        let served = vip.holders.served.iter();
         candidates.extend(served.filter_map(|&(service, endpoints)| Candidate::new(vip.address, service, endpoints?)));
     }
     candidates

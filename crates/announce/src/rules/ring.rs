@@ -7,14 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_model::{
-    Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, ReportedInterface, SpeakerSummary, TrafficPolicy,
-    is_subnet,
+    Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, ReportedInterface, Served, SpeakerSummary,
+    TrafficPolicy, is_subnet,
 };
 
 use super::{RuleInputs, RulePlan};
 use crate::forwarding::blocked_paths;
-use crate::judge::selects;
-use crate::vips::{Served, Vip};
+use crate::vips::Vip;
 
 const MAX_OTHERS: usize = Hop::MAX_NODES as usize - 1;
 
@@ -89,7 +88,7 @@ impl<'a> Rings<'a> {
     }
 
     fn may_announce(&self, node: &Node, eip: &Eip) -> bool {
-        selects(eip, node) && (eip.in_layer2() || has_peer(self.inputs, node))
+        eip.selects(node) && (eip.in_layer2() || has_peer(self.inputs, node))
     }
 
     /// The hops of these vips. Adds the nodes to probe to `plan`.
@@ -203,7 +202,7 @@ impl<'a> Rings<'a> {
         let has_pod = |(service, endpoints): &Served<'_>| {
             service.traffic_policy == TrafficPolicy::Cluster || endpoints.is_some_and(|all| all.any_on(node))
         };
-        if !vip.is_served_without_endpoints && !vip.served.iter().any(has_pod) {
+        if !vip.holders.is_served_without_endpoints && !vip.holders.served.iter().any(has_pod) {
             return false;
         }
         match (&vip.eip, self.inputs.snapshot.nodes.get(node)) {
@@ -250,7 +249,7 @@ fn has_peer(inputs: &RuleInputs<'_>, node: &Node) -> bool {
 /// connection whose conntrack entry was lost. In all other cases kube-proxy drops the packet, or may choose the pod of
 /// a dead node.
 fn has_only_own_pods(vip: &Vip<'_>, node: &NodeName) -> bool {
-    vip.served.iter().all(|(service, endpoints)| {
+    vip.holders.served.iter().all(|(service, endpoints)| {
         service.traffic_policy == TrafficPolicy::Local
             && endpoints.is_some_and(|all| all.usable_on(node, IpFamily::of(vip.address)))
     })

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
-use ironlb_model::{DrainCause, Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport, is_same_lan};
+use ironlb_model::{
+    DrainCause, ExcludeLabel, Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport, is_same_lan,
+};
 
 use crate::finding::{Findings, Installation, ObjectFinding, SpeakerDetails};
 use crate::maintenance::{bgp_advice, layer2_advice};
-use crate::obstacle::is_selected;
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
@@ -124,13 +125,13 @@ fn can_fail_over_without(snapshot: &Snapshot, node: &Node) -> bool {
         let current = snapshot.speakers.values().filter(|report| report.ready);
         current.filter_map(|report| Some((snapshot.nodes.get(&report.node).filter(|other| other.ready)?, report)))
     };
-    let mut eips = snapshot.eips.values().filter(|eip| is_selected(node, eip));
+    let mut eips = snapshot.eips.values().filter(|eip| eip.selects(node));
     let last_report = snapshot.speakers.get(&node.name);
     let mut lans = last_report.iter().flat_map(|report| report.lans.keys().map(|name| report.prefixes_of(name)));
     let is_on = |report: &SpeakerReport, lan| report.lans.keys().any(|name| is_same_lan(report.prefixes_of(name), lan));
 
     others().count() >= 2
-        && eips.all(|eip| others().filter(|(other, _)| is_selected(other, eip)).count() >= 2)
+        && eips.all(|eip| others().filter(|(other, _)| eip.selects(other)).count() >= 2)
         && lans.all(|lan| others().filter(|(_, report)| is_on(report, lan)).count() >= 2)
 }
 
@@ -199,18 +200,16 @@ fn check_duplicate_addresses(snapshot: &Snapshot, found: &mut Findings) {
 
 fn check_exclude_labels(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     let Some(set) = &ironlb.daemon_set else { return };
-    let mode = set.arguments.iter().rev().find_map(|argument| argument.strip_prefix("--exclude-label="));
     let nodes = snapshot.nodes.values().filter(|node| snapshot.speakers.contains_key(&node.name));
     let has_others = nodes.clone().any(|node| !node.excluded);
 
     for node in nodes.filter(|node| node.excluded) {
         let is_control_plane = node.labels.get("node-role.kubernetes.io/control-plane").is_some();
-        let reason = match mode {
-            Some("ignore") => return,
-            Some("strict") if has_others => Reason::NodeExcluded,
-            Some("strict") => Reason::NodeNotSelected,
+        let reason = match ExcludeLabel::from_arguments(&set.arguments) {
+            ExcludeLabel::Ignore => return,
+            ExcludeLabel::Strict if !has_others => Reason::NodeNotSelected,
             // kubeadm labels each control-plane node, and the default mode is made for that.
-            _ if has_others && is_control_plane => continue,
+            ExcludeLabel::LastResort if has_others && is_control_plane => continue,
             _ => Reason::NodeExcluded,
         };
         let message = format!("it has the label {EXCLUDE_FROM_LOAD_BALANCERS}; see speaker.excludeLabel");

@@ -9,7 +9,6 @@ use ironlb_model::{Condition, ConditionStatus, Eip, EipIndex, Peering, PoolSize,
 use crate::bgp::{NO_CONF, is_bgp_configured};
 use crate::causes::Found;
 use crate::condition::{check_fields, condition};
-use crate::obstacle::is_selected;
 use crate::text::named;
 
 /// [`Pools`](ironlb_model::Pools) orders overlapping Eips by this condition. So it must depend on nothing but
@@ -84,7 +83,7 @@ fn describe_unavailable(pools: &AllocatablePools<'_>, index: EipIndex) -> Option
 }
 
 fn check_nodes(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
-    if snapshot.nodes.is_empty() || snapshot.nodes.values().any(|node| is_selected(node, eip)) {
+    if snapshot.nodes.is_empty() || snapshot.nodes.values().any(|node| eip.selects(node)) {
         return Ok(());
     }
     Err((Reason::NodeNotSelected, "spec.nodeSelector matches no node; correct it, or label a node".to_owned()))
@@ -118,7 +117,7 @@ fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     let allowed = snapshot.bgp_peers.values().filter(|peer| eip.routes.allows(&peer.name));
     let mut peerings: Vec<&Peering> = allowed.filter_map(|peer| peer.peering.as_ref()).collect();
     if !snapshot.nodes.is_empty() {
-        peerings.retain(|peering| snapshot.nodes.values().any(|node| peering.selects(node) && is_selected(node, eip)));
+        peerings.retain(|peering| snapshot.nodes.values().any(|node| peering.selects(node) && eip.selects(node)));
     }
     let no_peer = if eip.routes.peers.is_some() { "no BgpPeer in spec.bgp.peers" } else { "no BgpPeer" };
     if peerings.is_empty() {

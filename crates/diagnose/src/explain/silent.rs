@@ -3,14 +3,16 @@
 //! A speaker reports only reasons of its own sessions, or one reason for all nodes. The other reasons follow from the
 //! node, the Eip and the endpoints. They have the same names as the speakers' reasons.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use ironlb_ipam::Vip;
 use ironlb_model::{
-    Eip, IpFamily, Node, NodeName, Reason, Service, Snapshot, SpeakerReport, TrafficPolicy, WithheldVip,
+    Eip, Holders, IpFamily, Node, NodeName, NodeRank, Reason, Service, Snapshot, TrafficPolicy, WithheldVip,
 };
 
 use crate::announcers::Announcers;
 use crate::causes::Nic;
-use crate::obstacle::{Obstacle, Protocol, node_obstacle, session_obstacle};
+use crate::obstacle::{Obstacle, Protocol, endpoint_obstacles, node_obstacle, obstacle, rank, session_obstacle};
 
 /// True if a reason may differ from node to node.
 fn is_of_one_node(why: &WithheldVip) -> bool {
@@ -50,23 +52,21 @@ pub(crate) fn nodes(
     let needs_layer2_reason = eip.in_layer2() && !is_answered;
     let needs_bgp_reason = eip.in_bgp() && !is_bgp_explained;
 
-    let is_shared_with_local = snapshot.services.values().any(|other| {
-        other.id != service.id
-            && other.traffic_policy == TrafficPolicy::Local
-            && other.addresses().any(|held| held == vip.address)
-    });
-    let search = ObstacleSearch { snapshot, vip, service, eip, announcers, is_shared_with_local };
+    let search = |protocol| ObstacleSearch::new(snapshot, vip, service, eip, announcers, protocol);
+    let (in_layer2, in_bgp) = (search(Protocol::Layer2), search(Protocol::Bgp));
     let on_subnet = announcers.causes.on_subnet(vip);
+    let others: Vec<NodeRank> =
+        advertising.iter().filter_map(|(name, _)| Some(rank(snapshot.nodes.get(name)?))).collect();
     let mut silent = Vec::new();
     for node in snapshot.nodes.values() {
-        if needs_layer2_reason && let Some(why) = search.why_not_answered(node, &on_subnet) {
+        if needs_layer2_reason && let Some(why) = in_layer2.find(node, || subnet_obstacle(node, &on_subnet)) {
             silent.push((node.name.clone(), why));
         }
 
         let advertises = advertising.iter().any(|(name, _)| *name == node.name);
         if needs_bgp_reason
             && !advertises
-            && let Some(why) = search.why_not_advertised(node, is_advertised)
+            && let Some(why) = in_bgp.find(node, || in_bgp.why_not_advertised(node, &others))
         {
             silent.push((node.name.clone(), why));
         }
@@ -77,90 +77,79 @@ pub(crate) fn nodes(
     silent
 }
 
-/// Finds the obstacles of one vip that the speakers have not reported.
-struct ObstacleSearch<'a, 's> {
+/// `on_subnet` has the interfaces of all nodes on the vip's subnet.
+fn subnet_obstacle(node: &Node, on_subnet: &[Nic<'_>]) -> Option<Obstacle> {
+    // One interface with a carrier is enough.
+    match on_subnet.iter().filter(|(other, _)| other.name == node.name).max_by_key(|(_, nic)| nic.up) {
+        Some((_, nic)) => (!nic.up).then(|| Obstacle::InterfaceDown(nic.name.clone())),
+        // If no node has the subnet, this node does not need it.
+        None => (!on_subnet.is_empty()).then_some(Obstacle::NotOnSubnet),
+    }
+}
+
+/// Finds the obstacles of one vip in one protocol that the speakers have not reported.
+struct ObstacleSearch<'a> {
     snapshot: &'a Snapshot,
-    vip: &'a Vip,
-    service: &'a Service,
     eip: &'a Eip,
-    announcers: &'a Announcers<'s>,
-    is_shared_with_local: bool,
+    reporters: BTreeSet<&'a NodeName>,
+    /// What the endpoints hold against each node.
+    by_endpoints: BTreeMap<&'a NodeName, Obstacle>,
+    unexplained: Obstacle,
 }
 
-impl ObstacleSearch<'_, '_> {
-    /// `on_subnet` has the interfaces of all nodes on the vip's subnet.
-    fn why_not_answered(&self, node: &Node, on_subnet: &[Nic<'_>]) -> Option<Obstacle> {
-        if self.has_reported(node, Protocol::Layer2) {
-            return None;
-        }
-        if let Some(obstacle) = self.find_common_obstacle(node) {
-            return Some(obstacle);
-        }
+impl<'a> ObstacleSearch<'a> {
+    fn new(
+        snapshot: &'a Snapshot,
+        vip: &'a Vip,
+        service: &Service,
+        eip: &'a Eip,
+        announcers: &'a Announcers<'_>,
+        protocol: Protocol,
+    ) -> Self {
+        let all = snapshot.services.values().filter(|one| one.vips(&snapshot.settings).any(|held| held == vip.address));
+        let all = all.map(|one| (one.as_ref(), snapshot.endpoints.get(&one.id).map(AsRef::as_ref)));
+        let holders = Holders::new(IpFamily::of(vip.address), all.collect());
+        // The command reads only the slices of one namespace.
+        let may_be_hidden = holders.served.iter().any(|(other, endpoints)| {
+            other.id != service.id && other.traffic_policy == TrafficPolicy::Local && endpoints.is_none()
+        });
 
-        // No node has the subnet, so this node does not need it.
-        if on_subnet.is_empty() {
-            return None;
+        let mut by_endpoints = BTreeMap::new();
+        if holders.served.iter().any(|(one, endpoints)| one.id == service.id && endpoints.is_some()) {
+            by_endpoints = endpoint_obstacles(snapshot, &holders, service, |node| {
+                obstacle(snapshot, node, eip, protocol).is_none()
+            });
         }
-        // One interface with a carrier is enough.
-        let own = on_subnet.iter().filter(|(other, _)| other.name == node.name);
-        match own.max_by_key(|(_, nic)| nic.up) {
-            Some((_, nic)) if nic.up => None,
-            Some((_, nic)) => Some(Obstacle::InterfaceDown(nic.name.clone())),
-            None => Some(Obstacle::NotOnSubnet),
-        }
+        let reporters = announcers.reasons(vip, protocol).map(|one| one.node).collect();
+        let unexplained = if may_be_hidden { Obstacle::SharedWithLocal } else { Obstacle::NotYetAnnounced };
+        Self { snapshot, eip, reporters, by_endpoints, unexplained }
     }
 
-    fn why_not_advertised(&self, node: &Node, others_advertise: bool) -> Option<Obstacle> {
-        if self.has_reported(node, Protocol::Bgp) {
-            return None;
-        }
-        if let Some(obstacle) = self.find_common_obstacle(node) {
-            return Some(obstacle);
-        }
+    /// `others` has the nodes that advertise the vip.
+    fn why_not_advertised(&self, node: &Node, others: &[NodeRank]) -> Option<Obstacle> {
         let report = self.snapshot.speakers.get(&node.name)?;
-        let unexplained = if self.is_shared_with_local { Obstacle::SharedWithLocal } else { Obstacle::NotYetAnnounced };
-        Some(bgp_obstacle(report, node, self.eip, others_advertise).unwrap_or(unexplained))
+        let listed = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
+        Some(if let Some(obstacle) = session_obstacle(report, self.eip) {
+            obstacle
+        } else if others.iter().any(|other| rank(node).gives_way_to(*other)) {
+            node.drain.map_or(Obstacle::OthersPreferred, Obstacle::Draining)
+        } else if report.bgp.booting && !others.is_empty() {
+            Obstacle::NodeBooting
+        } else if report.bgp.advertised_count > listed {
+            Obstacle::NotListed
+        } else {
+            self.unexplained.clone()
+        })
     }
 
-    fn has_reported(&self, node: &Node, protocol: Protocol) -> bool {
-        self.announcers.reasons(self.vip, protocol).any(|one| *one.node == node.name)
-    }
-
-    fn find_common_obstacle(&self, node: &Node) -> Option<Obstacle> {
-        let family = IpFamily::of(self.vip.address);
-        node_obstacle(self.snapshot, node, self.eip)
-            .or_else(|| endpoint_obstacle(self.snapshot, node, self.service, family))
-    }
-}
-
-fn endpoint_obstacle(snapshot: &Snapshot, node: &Node, service: &Service, family: IpFamily) -> Option<Obstacle> {
-    let endpoints = snapshot.endpoints.get(&service.id)?;
-    if !endpoints.any_usable(family) {
-        return (!service.is_always_announced).then_some(Obstacle::NoEndpoints);
-    }
-    (service.traffic_policy == TrafficPolicy::Local && !endpoints.usable_on(&node.name, family))
-        .then_some(Obstacle::NoLocalEndpoint)
-}
-
-fn bgp_obstacle(report: &SpeakerReport, node: &Node, eip: &Eip, others_advertise: bool) -> Option<Obstacle> {
-    if let Some(obstacle) = session_obstacle(report, eip) {
-        return Some(obstacle);
-    }
-
-    if others_advertise {
-        if let Some(cause) = node.drain {
-            return Some(Obstacle::Draining(cause));
+    /// The obstacles that both protocols have come first.
+    fn find(&self, node: &Node, of_protocol: impl FnOnce() -> Option<Obstacle>) -> Option<Obstacle> {
+        if self.reporters.contains(&node.name) {
+            return None;
         }
-        if node.cordoned || node.excluded || node.network_unavailable {
-            return Some(Obstacle::OthersPreferred);
-        }
-        if report.bgp.booting {
-            return Some(Obstacle::NodeBooting);
-        }
+        let by_endpoints = || self.by_endpoints.get(&node.name).cloned();
+        node_obstacle(self.snapshot, node, self.eip).or_else(by_endpoints).or_else(of_protocol)
     }
-
-    let listed = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
-    (report.bgp.advertised_count > listed).then_some(Obstacle::NotListed)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use super::{ClusterView, list_all, list_selected, missing_part, objects_or_missi
 use crate::client::{WatchError, answered};
 use crate::search::other_load_balancers::{self, Forbidden};
 use crate::search::trusted::TrustedNamespaces;
-use crate::watch::kind::{BgpConfs, BgpPeers, Kind, Reading, Services, Speakers};
+use crate::watch::kind::{BgpConfs, BgpPeers, Kind, Reading, Services, Speakers, named};
 
 /// Selects the pods of the controller and of the speakers.
 pub const POD_LABELS: &str = "app.kubernetes.io/name=ironlb,app.kubernetes.io/component in (controller,speaker)";
@@ -218,15 +218,11 @@ macro_rules! kind {
 }
 
 kind!(Statuses, "speakers", Speaker => SpeakerStatus, NodeName, Speakers::key, speaker_status);
-kind!(Pods, "pods", Pod => PodState, String, pod_name, pod_state);
+kind!(Pods, "pods", Pod => PodState, String, named, pod_state);
 kind!(LoadBalancers, "services", Service => ServiceDetails, ServiceId, Services::key, service_details);
 
 fn speaker_status(speaker: Speaker) -> Option<SpeakerStatus> {
     Some(speaker.status.unwrap_or_default())
-}
-
-fn pod_name(metadata: &ObjectMeta) -> String {
-    metadata.name.clone().unwrap_or_default()
 }
 
 fn service_details(service: Service) -> Option<ServiceDetails> {

@@ -96,7 +96,7 @@ fn name(metadata: &ObjectMeta) -> &str {
     metadata.name.as_deref().unwrap_or_default()
 }
 
-fn named<K: for<'a> From<&'a str>>(metadata: &ObjectMeta) -> K {
+pub(crate) fn named<K: for<'a> From<&'a str>>(metadata: &ObjectMeta) -> K {
     name(metadata).into()
 }
 

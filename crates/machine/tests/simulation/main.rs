@@ -19,9 +19,6 @@ mod promise;
 mod random;
 mod random_faults;
 mod shared;
-#[expect(dead_code, reason = "this test uses a part of the module")]
-#[path = "../../../announce/tests/site/mod.rs"]
-mod site;
 mod speakers;
 mod traffic;
 mod watcher;
@@ -31,6 +28,7 @@ use std::net::IpAddr;
 
 use ironlb_membership::RemarkKind;
 use ironlb_model::{NodeName, TrafficPolicy};
+use ironlb_sim::site;
 use proptest::prelude::*;
 
 use cluster::{Bug, CLUSTER, Cluster, Fault};

@@ -8,7 +8,7 @@ use crate::explain::explain;
 use crate::testing::*;
 
 use super::*;
-use ironlb_model::{DrainCause, EipName};
+use ironlb_model::{DrainCause, EipName, SpeakerReport};
 
 /// Two nodes. n1 advertises the vip to `leaf1`. n2 also has a session with `leaf1`, but its report does not mention the
 /// vip.
@@ -91,19 +91,16 @@ fn each_obstacle_of_a_node_has_a_reason() {
     }
 }
 
+fn ready_on(node: &str) -> Endpoint {
+    let (pod, family) = (PodKey::of(node), IpFamily::V4);
+    Endpoint { node: Some(node.into()), pod, family, ready: true, serving: true, terminating: false }
+}
+
 #[test]
 fn local_service_is_advertised_only_by_nodes_with_endpoints() {
     let mut site = site();
     let local = service("n/s").holds(&["10.0.0.1"]).with(|s| s.traffic_policy = TrafficPolicy::Local);
-    let on_n1 = Endpoint {
-        node: Some("n1".into()),
-        pod: PodKey::of("pod"),
-        family: IpFamily::V4,
-        ready: true,
-        serving: true,
-        terminating: false,
-    };
-    site.endpoints.insert(local.id.clone(), Endpoints::new(vec![on_n1]).into());
+    site.endpoints.insert(local.id.clone(), Endpoints::new(vec![ready_on("n1")]).into());
     site.services.insert(local.id.clone(), local.into());
     assert_eq!(silent_nodes(&site), ["n2 NoLocalEndpoint"]);
 }
@@ -120,6 +117,39 @@ fn only_a_local_service_on_the_same_address_explains_a_silent_node() {
         site.services.insert(other.id.clone(), other.into());
         assert_eq!(silent_nodes(&site), [want]);
     }
+}
+
+#[test]
+fn the_pods_of_all_services_of_an_address_explain_a_silent_node() {
+    // The nodes with the pods of the explained Service, and with those of an older one.
+    let rows: [(&[&str], &[&str], &str); 4] = [
+        (&["n1", "n2"], &["n1"], "n2 SharedWithLocal"),
+        (&["n1"], &["n1", "n2"], "n2 NoLocalEndpoint"),
+        (&[], &["n1", "n2"], "n2 NotYetAnnounced"),
+        (&["n1", "n2"], &["n1", "n2"], "n2 NotYetAnnounced"),
+    ];
+    for (own, older, want) in rows {
+        let mut site = site();
+        for (id, nodes, number) in [("n/s", own, 81), ("n/a", older, 80)] {
+            let local = service(id).holds(&["10.0.0.1"]).with(|s| {
+                (s.traffic_policy, s.opt_in) = (TrafficPolicy::Local, ironlb_model::OptIn::OpenElb);
+                s.ports = [ironlb_model::Port { transport: ironlb_model::Transport::Tcp, number }].into();
+            });
+            let pods = nodes.iter().map(|node| ready_on(node)).collect();
+            site.endpoints.insert(local.id.clone(), Endpoints::new(pods).into());
+            site.services.insert(local.id.clone(), local.into());
+        }
+        assert_eq!(silent_nodes(&site), [want], "{own:?} {older:?}");
+    }
+}
+
+#[test]
+fn a_cordon_explains_nothing_if_the_advertising_node_is_no_better() {
+    let mut site = site();
+    for node in ["n1", "n2"] {
+        edit_node(&mut site, node, |node| node.cordoned = true);
+    }
+    assert_eq!(silent_nodes(&site), ["n2 NotYetAnnounced"]);
 }
 
 #[test]

@@ -1,8 +1,5 @@
-//! Values for tests of decisions: nodes `n0`, `n1`, ... on one LAN, one Eip, and Services with its addresses.
+//! Values for tests of speakers: nodes `n0`, `n1`, ... on one LAN, one Eip, and Services with its addresses.
 //! Unimportant fields have defaults.
-//!
-//! The unit tests of this crate, its examples and the simulation of membership include this file. Each uses a part of
-//! it.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -17,26 +14,26 @@ use ironlb_model::{
 
 type Snapshot = ironlb_model::Snapshot<SpeakerSummary>;
 
-pub(crate) fn ip(text: &str) -> IpAddr {
+pub fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()
 }
 
 /// The `n`th vip of the site. The first is 10.0.0.0.
-pub(crate) fn vip(n: u32) -> IpAddr {
+pub fn vip(n: u32) -> IpAddr {
     IpAddr::V4(Ipv4Addr::from(0x0a00_0000 + n))
 }
 
 /// The name of the variant of an enum. Several causes have one reason, and tests tell them apart.
-pub(crate) fn variant(value: &impl std::fmt::Debug) -> &'static str {
+pub fn variant(value: &impl std::fmt::Debug) -> &'static str {
     format!("{value:?}").leak().split([' ', '(']).next().unwrap_or_default()
 }
 
-pub(crate) fn node_name(n: u32) -> NodeName {
+pub fn node_name(n: u32) -> NodeName {
     NodeName::from(format!("n{n}"))
 }
 
 /// A Service of ours that holds these addresses, TCP port 80, policy Cluster.
-pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
+pub fn service(name: &str, vips: &[IpAddr]) -> Service {
     Service {
         id: ServiceId::new("default", name),
         uid: format!("uid-{name}"),
@@ -78,7 +75,7 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
 }
 
 /// An Eip with protocol layer2 and no interface.
-pub(crate) fn eip(name: &str, prefix: &str) -> Eip {
+pub fn eip(name: &str, prefix: &str) -> Eip {
     let pool = Pool::new(&[AddressRange::prefix(prefix.parse().unwrap())], &[]);
     Eip {
         name: EipName::from(name),
@@ -93,7 +90,7 @@ pub(crate) fn eip(name: &str, prefix: &str) -> Eip {
     }
 }
 
-pub(crate) fn node(n: u32) -> Node {
+pub fn node(n: u32) -> Node {
     Node {
         name: node_name(n),
         labels: Labels::default(),
@@ -111,11 +108,11 @@ pub(crate) fn node(n: u32) -> Node {
 }
 
 /// The node's own address, on a subnet that holds every vip of the site.
-pub(crate) fn node_address(n: u32) -> IpAddr {
+pub fn node_address(n: u32) -> IpAddr {
     IpAddr::V4(Ipv4Addr::from(0x0aff_0001 + n))
 }
 
-pub(crate) fn interface(name: &str, prefixes: &[&str]) -> Interface {
+pub fn interface(name: &str, prefixes: &[&str]) -> Interface {
     Interface {
         name: name.into(),
         alternative_names: Vec::new(),
@@ -132,7 +129,7 @@ pub(crate) fn interface(name: &str, prefixes: &[&str]) -> Interface {
 }
 
 /// The interfaces of the `n`th node: `eth0` on the LAN, and a bridge for its pods.
-pub(crate) fn interfaces(n: u32) -> Interfaces {
+pub fn interfaces(n: u32) -> Interfaces {
     let mut all = [
         interface("cni0", &[&format!("172.20.{}.1/24", n % 250)]),
         interface("eth0", &[&format!("{}/8", node_address(n))]),
@@ -145,7 +142,7 @@ pub(crate) fn interfaces(n: u32) -> Interfaces {
 }
 
 /// What the speaker of the `n`th node reports about them.
-pub(crate) fn report(n: u32) -> SpeakerSummary {
+pub fn report(n: u32) -> SpeakerSummary {
     let nics = interfaces(n);
     let suitable: Vec<&Interface> = nics.by_name.values().filter(|i| !i.loopback).collect();
     SpeakerSummary {
@@ -165,7 +162,7 @@ pub(crate) fn report(n: u32) -> SpeakerSummary {
     }
 }
 
-pub(crate) fn reports(n: u32, interfaces: &[(&str, bool, &[&str])]) -> SpeakerSummary {
+pub fn reports(n: u32, interfaces: &[(&str, bool, &[&str])]) -> SpeakerSummary {
     let prefix = |text: &&str| -> Prefix { text.parse().unwrap() };
     SpeakerSummary {
         interfaces: interfaces
@@ -182,7 +179,7 @@ pub(crate) fn reports(n: u32, interfaces: &[(&str, bool, &[&str])]) -> SpeakerSu
 }
 
 /// A ready IPv4 endpoint of this pod on this node.
-pub(crate) fn endpoint(pod: usize, node: u32) -> Endpoint {
+pub fn endpoint(pod: usize, node: u32) -> Endpoint {
     Endpoint {
         node: Some(node_name(node)),
         pod: PodKey::of(&format!("pod-{pod}")),
@@ -194,14 +191,14 @@ pub(crate) fn endpoint(pod: usize, node: u32) -> Endpoint {
 }
 
 /// Ready endpoints on these nodes, each with its own pod.
-pub(crate) fn endpoints(nodes: &[u32]) -> Endpoints {
+pub fn endpoints(nodes: &[u32]) -> Endpoints {
     let mut endpoints: Vec<Endpoint> = nodes.iter().enumerate().map(|(pod, node)| endpoint(pod, *node)).collect();
     endpoints.sort_unstable();
     Endpoints::new(endpoints)
 }
 
 /// A site with `nodes` nodes and `services` Services. Each Service has its own vip and three endpoints.
-pub(crate) fn site(nodes: u32, services: u32) -> Snapshot {
+pub fn site(nodes: u32, services: u32) -> Snapshot {
     let mut site = Snapshot::default();
     for n in 0..nodes {
         site.nodes.insert(node_name(n), Arc::new(node(n)));
@@ -216,7 +213,7 @@ pub(crate) fn site(nodes: u32, services: u32) -> Snapshot {
 }
 
 /// A copy with a value in each field that only the controller reads, and the same copy as speakers keep it.
-pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
+pub fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
     let mut filled = site.clone();
     for service in filled.services.values_mut().map(Arc::make_mut) {
         let labels: Labels = [("app".to_owned(), "web".to_owned())].into();
@@ -242,28 +239,28 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
     [filled, trimmed]
 }
 
-pub(crate) fn put_service(site: &mut Snapshot, service: Service) {
+pub fn put_service(site: &mut Snapshot, service: Service) {
     site.services.insert(service.id.clone(), Arc::new(service));
 }
 
-pub(crate) fn put_endpoints(site: &mut Snapshot, name: &str, nodes: &[u32]) {
+pub fn put_endpoints(site: &mut Snapshot, name: &str, nodes: &[u32]) {
     site.endpoints.insert(ServiceId::new("default", name), Arc::new(endpoints(nodes)));
 }
 
-pub(crate) fn edit_service(site: &mut Snapshot, name: &str, change: impl FnOnce(&mut Service)) {
+pub fn edit_service(site: &mut Snapshot, name: &str, change: impl FnOnce(&mut Service)) {
     change(Arc::make_mut(site.services.get_mut(&ServiceId::new("default", name)).unwrap()));
 }
 
-pub(crate) fn edit_node<R>(site: &mut ironlb_model::Snapshot<R>, n: u32, change: impl FnOnce(&mut Node)) {
+pub fn edit_node<R>(site: &mut ironlb_model::Snapshot<R>, n: u32, change: impl FnOnce(&mut Node)) {
     change(Arc::make_mut(site.nodes.get_mut(&node_name(n)).unwrap()));
 }
 
-pub(crate) fn edit_eip<R>(site: &mut ironlb_model::Snapshot<R>, change: impl FnOnce(&mut Eip)) {
+pub fn edit_eip<R>(site: &mut ironlb_model::Snapshot<R>, change: impl FnOnce(&mut Eip)) {
     change(Arc::make_mut(site.eips.get_mut(&EipName::from("pool")).unwrap()));
 }
 
 /// Lets the Eip prefer these groups of nodes, best first.
-pub(crate) fn prefer<R>(site: &mut ironlb_model::Snapshot<R>, groups: &[&[u32]]) {
+pub fn prefer<R>(site: &mut ironlb_model::Snapshot<R>, groups: &[&[u32]]) {
     for (rank, nodes) in groups.iter().enumerate() {
         let rank = rank.to_string();
         for node in *nodes {
@@ -275,6 +272,6 @@ pub(crate) fn prefer<R>(site: &mut ironlb_model::Snapshot<R>, groups: &[&[u32]])
     }
 }
 
-pub(crate) fn router(n: u8) -> RouterIdentity {
+pub fn router(n: u8) -> RouterIdentity {
     RouterIdentity { asn: Asn::new(65001).unwrap(), id: [192, 0, 2, n].into() }
 }

@@ -1,4 +1,4 @@
-//! Imitates a kernel that was booted with `ipv6.disable=1`. The tests of `crates/bgp` include this file, too.
+//! Imitates a kernel that was booted with `ipv6.disable=1`.
 
 use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
@@ -6,10 +6,10 @@ use seccompiler::{
 
 /// Runs a test on a new thread that cannot open IPv6 sockets. The filter cannot be removed, so no other test may use
 /// that thread.
-pub(crate) fn run(test: impl Future<Output = ()> + Send + 'static) {
+pub fn run(test: impl FnOnce() + Send + 'static) {
     let thread = std::thread::spawn(|| {
         refuse_ipv6_sockets().expect("a seccomp filter");
-        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(test);
+        test();
     });
     assert!(thread.join().is_ok(), "the test failed");
 }

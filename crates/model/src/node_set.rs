@@ -1,18 +1,60 @@
 //! A set of nodes. An election for 10,000 vips intersects tens of thousands of these sets, so a set is a bit field.
 
+#![expect(missing_docs, clippy::must_use_candidate, reason = "these are the usual methods of a set")]
+
+use std::collections::BTreeMap;
+
 use smallvec::{SmallVec, smallvec};
+
+use crate::{Endpoints, IpFamily, NodeName};
+
+/// The nodes of one election, each with its index in a [`NodeSet`].
+#[derive(Debug)]
+pub struct NodeIndex<'a> {
+    indexes: BTreeMap<&'a NodeName, usize>,
+    pub all: NodeSet,
+}
+
+impl<'a> NodeIndex<'a> {
+    pub fn new(names: impl Iterator<Item = &'a NodeName>) -> Self {
+        let indexes: BTreeMap<&NodeName, usize> = names.zip(0..).collect();
+        Self { all: NodeSet::filtered(indexes.len(), |_| true), indexes }
+    }
+
+    pub fn get(&self, node: &NodeName) -> Option<usize> {
+        self.indexes.get(node).copied()
+    }
+
+    pub fn none(&self) -> NodeSet {
+        NodeSet::none(self.indexes.len())
+    }
+
+    pub(crate) fn with_usable(&self, endpoints: &Endpoints, family: IpFamily) -> NodeSet {
+        let mut nodes = self.none();
+        // An EndpointSlice may name any number of nodes that do not exist. So the smaller side limits the work.
+        if endpoints.usable_nodes(family).nth(self.indexes.len()).is_some() {
+            self.indexes
+                .iter()
+                .filter(|(name, _)| endpoints.usable_on(name, family))
+                .for_each(|(_, n)| nodes.insert(*n));
+        } else {
+            endpoints.usable_nodes(family).filter_map(|name| self.get(name)).for_each(|n| nodes.insert(n));
+        }
+        nodes
+    }
+}
 
 /// A set of nodes by their index among the candidates. All sets of one election have the same size, so equal sets
 /// compare equal.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct NodeSet(SmallVec<[u64; 2]>);
+pub struct NodeSet(SmallVec<[u64; 2]>);
 
 impl NodeSet {
-    pub(crate) fn none(size: usize) -> Self {
+    pub fn none(size: usize) -> Self {
         Self(smallvec![0; size.div_ceil(64)])
     }
 
-    pub(crate) fn filtered(size: usize, which: impl Fn(usize) -> bool) -> Self {
+    pub fn filtered(size: usize, which: impl Fn(usize) -> bool) -> Self {
         let mut set = Self::none(size);
         for n in (0..size).filter(|n| which(*n)) {
             set.insert(n);
@@ -21,45 +63,45 @@ impl NodeSet {
     }
 
     /// The positions of the `nodes` that pass the test.
-    pub(crate) fn of<T>(nodes: &[T], test: impl Fn(&T) -> bool) -> Self {
+    pub fn of<T>(nodes: &[T], test: impl Fn(&T) -> bool) -> Self {
         Self::filtered(nodes.len(), |n| test(&nodes[n]))
     }
 
-    pub(crate) fn insert(&mut self, node: usize) {
+    pub fn insert(&mut self, node: usize) {
         if let Some(word) = self.0.get_mut(node / 64) {
             *word |= 1 << (node % 64);
         }
     }
 
-    pub(crate) fn contains(&self, node: usize) -> bool {
+    pub fn contains(&self, node: usize) -> bool {
         self.0.get(node / 64).is_some_and(|word| word & (1 << (node % 64)) != 0)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.iter().all(|word| *word == 0)
     }
 
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.0.iter().map(|word| usize::try_from(word.count_ones()).unwrap_or(64)).sum()
     }
 
-    pub(crate) fn intersect(&mut self, other: &Self) {
+    pub fn intersect(&mut self, other: &Self) {
         self.0.iter_mut().zip(&other.0).for_each(|(word, other)| *word &= other);
     }
 
-    pub(crate) fn unite(&mut self, other: &Self) {
+    pub fn unite(&mut self, other: &Self) {
         self.0.iter_mut().zip(&other.0).for_each(|(word, other)| *word |= other);
     }
 
     /// The members of both sets; `None` if there are none.
-    pub(crate) fn overlap(&self, other: &Self) -> Option<Self> {
+    pub fn overlap(&self, other: &Self) -> Option<Self> {
         let mut both = self.clone();
         both.intersect(other);
         (!both.is_empty()).then_some(both)
     }
 
     /// The members in ascending order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = usize> + '_ {
+    pub fn iter(&self) -> impl Iterator<Item = usize> + '_ {
         self.0.iter().enumerate().flat_map(|(n, word)| {
             let mut left = *word;
             std::iter::from_fn(move || {

@@ -6,10 +6,10 @@
 use std::path::Path;
 
 /// One quote: section and text.
-pub(crate) type Quote = (String, String);
+pub type Quote = (String, String);
 
 /// Returns the quotes beside code, and the quotes above tests.
-pub(crate) fn quotes(text: &str) -> (Vec<Quote>, Vec<Quote>) {
+pub fn quotes(text: &str) -> (Vec<Quote>, Vec<Quote>) {
     let (mut beside_code, mut above_tests) = (Vec::new(), Vec::new());
     let mut current: Option<(String, bool, Vec<String>)> = None;
     for line in text.lines().map(str::trim).chain([""]) {
@@ -50,7 +50,7 @@ fn read(directory: &Path, beside_code: &mut Vec<Quote>, above_tests: &mut Vec<Qu
 }
 
 /// Quotes in the code without a test, and quotes above tests without code.
-pub(crate) fn faults(beside_code: &[Quote], above_tests: &[Quote]) -> Vec<String> {
+pub fn faults(beside_code: &[Quote], above_tests: &[Quote]) -> Vec<String> {
     let shows = |(section, sentence): &Quote, (of, part): &Quote| {
         section == of && sentence.contains(part.as_str()) && part.split(' ').count() >= 4
     };
@@ -61,7 +61,7 @@ pub(crate) fn faults(beside_code: &[Quote], above_tests: &[Quote]) -> Vec<String
 }
 
 /// All quotes of a crate: beside code, and above tests.
-pub(crate) fn of_crate(directory: &Path) -> (Vec<Quote>, Vec<Quote>) {
+pub fn of_crate(directory: &Path) -> (Vec<Quote>, Vec<Quote>) {
     let (mut beside_code, mut above_tests) = (Vec::new(), Vec::new());
     read(&directory.join("src"), &mut beside_code, &mut above_tests);
     (beside_code, above_tests)
