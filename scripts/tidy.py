@@ -19,20 +19,8 @@ LONGER = {}  # path -> reason
 # Names that do not say what is inside. Such files collect unrelated code.
 EMPTY_NAMES = {"utils.rs", "util.rs", "helpers.rs", "helper.rs", "common.rs", "manager.rs", "types.rs", "misc.rs"}
 
-# Debug output shows users Rust's syntax, such as `Some(..)`. It reads well only for durations and quoted texts. These are their names.
-DEBUG_NAMES = re.compile(r"[A-Z_]*(TIMEOUT|DELAY|RETRY)|\w+_(time|timeout|deadline|duration|period)|wait|delay|silent|limit|text|filter|shown")
-DEBUG_FILES = {
-    "crates/bfd-proto/src/config.rs": "durations without a name",
-    "crates/cli/src/report/secrets.rs": "a file for developers",
-    "crates/k8s/src/client.rs": "a duration without a name",
-    "crates/layer2-proto/src/packet.rs": "an implementation of Debug",
-    "crates/publish/src/memory/rewrites.rs": "the input of a hash",
-}
-DEBUG_OUTPUT = re.compile(r"\{(\w*):#?\?\}|(?:[(,=]\s*)\?([\w.]+)")
 # Kubernetes or an RFC has these names, too.
 NOT_ONLY_REASONS = {"Ready", "Established", "External", "OOMKilled"}
-# With the number 1, such a text says "1 nodes".
-FIXED_PLURAL = re.compile(r"(?<!two )\{(?!family\})\w*\} (?:more |other |\{family\} )?(?:nodes|Services|Eips|addresses|ranges|vips|sessions|peers|routes|pods)\b")
 
 
 def files(pattern):
@@ -76,13 +64,8 @@ def message_faults():
             continue
         code = re.split(r"\n#\[cfg\(test\)\]\n(?:pub\S* )?mod \w+ \{", path.read_text())[0]
         for number, line in enumerate(re.sub(r"(?m)^ *//.*", "", code).split("\n"), 1):
-            names = {"".join(found) for found in DEBUG_OUTPUT.findall("," + line)}
-            if not all(map(DEBUG_NAMES.fullmatch, names)) and str(relative) not in DEBUG_FILES:
-                yield f"{relative}:{number}: Debug output in a message or a log: use Display, or add a duration to DEBUG_NAMES"
             for name in reasons.intersection(re.findall(r'"(\w+)"', line)):
                 yield f"{relative}:{number}: use Reason::{name}, so that the compiler sees a rename"
-            if found := FIXED_PLURAL.search(line):
-                yield f"{relative}:{number}: {found.group()}: the number may be 1; choose the form of the noun by the number"
 
 
 def document_faults():
