@@ -11,23 +11,29 @@ ARG MACHINE=linux/amd64
 
 FROM --platform=${BUILDPLATFORM:-$MACHINE} $RUST_IMAGE AS build
 WORKDIR /src
-RUN apt-get update && apt-get install --yes --no-install-recommends git python3
+RUN apt-get update && apt-get install --yes --no-install-recommends git
 
 # The tools first, so that a change of the sources does not install them again.
+# cargo-auditable writes the list of all crates into the binary, for scanners.
+RUN cargo install --locked --debug cargo-auditable@0.7.7
 COPY Cargo.toml ./
-COPY scripts scripts
-RUN scripts/auditable.sh --version
+COPY scripts/prerequisites.sh scripts/
 ARG TARGETARCH
+# Rust's musl target, with which the binary is static, and a C compiler for the crate ring.
 RUN scripts/prerequisites.sh image $TARGETARCH
 
 COPY . .
 # Needed only if .git is not a directory, as in a worktree or a source archive.
 ARG IRONLB_COMMIT
 # .dockerignore lets only HEAD and the refs of .git through. git also wants a directory for objects.
+# The compilers and the linker are the same as in scripts/images.sh.
 RUN mkdir -p .git/objects \
-    && ARCHITECTURES=$TARGETARCH scripts/images.sh release /tmp/image ironlb \
+    && cpu=$(echo "${TARGETARCH:-$(uname -m)}" | sed 's/amd64/x86_64/; s/arm64/aarch64/') \
+    && if [ "$cpu" = "$(uname -m)" ]; then export TARGET_CC=musl-gcc; \
+       else export TARGET_CC="$cpu-linux-gnu-gcc" TARGET_AR="$cpu-linux-gnu-ar" RUSTFLAGS='-C linker=rust-lld'; fi \
+    && cargo auditable build --locked --release --target "$cpu-unknown-linux-musl" --package ironlb --bin ironlb \
     && cp target/*/release/ironlb /ironlb \
-    && rm -r target /tmp/image
+    && rm -r target
 
 FROM scratch
 LABEL org.opencontainers.image.title=ironlb org.opencontainers.image.licenses=Apache-2.0
