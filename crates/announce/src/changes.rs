@@ -16,13 +16,14 @@ use crate::rules::has_pod_failover;
 pub fn changes_decision(old: &Snapshot, new: &Snapshot, node: &NodeName) -> bool {
     let Some(changed) = changed_endpoints(old, new) else { return true };
 
-    // The weight of a route counts the pods on this node, and a pod of two Services once.
+    // With `Local`, the weight of a route counts the pods on this node, and a pod of two Services once.
     let mut with_other_pods = BTreeSet::new();
-    for Change { service, old, new } in changed {
+    for Change { service, old, new } in changed.iter().filter(|one| one.service.traffic_policy == TrafficPolicy::Local)
+    {
         for vip in service.addresses() {
             let [old, new] =
                 [old, new].map(|all| all.usable_pods(node, IpFamily::of(vip)).collect::<BTreeSet<PodKey>>());
-            if old.len() != new.len() && service.traffic_policy == TrafficPolicy::Local {
+            if old.len() != new.len() {
                 return true;
             }
             if old != new {

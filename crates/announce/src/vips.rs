@@ -56,7 +56,7 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
 fn holders(snapshot: &Snapshot) -> Vec<(IpAddr, Served<'_>)> {
     let mut holders = Vec::new();
     let mut all_endpoints = snapshot.endpoints.iter().peekable();
-    for (id, service) in &snapshot.services {
+    for (id, service) in snapshot.services.iter() {
         // Both maps have the same order, so one pass over both replaces a search for each Service.
         while all_endpoints.peek().is_some_and(|(other, _)| *other < id) {
             all_endpoints.next();

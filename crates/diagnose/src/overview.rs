@@ -234,7 +234,7 @@ mod tests {
         let before = of(&site);
         assert_eq!(before.waiting, waiting(&[Reason::NoFreeAddress, Reason::StatusNotWritten]));
         assert!(before.assigned.is_empty() && before.addresses.is_empty());
-        site.services.extend(snapshot(&[], &[service("n/one").holds(&["10.0.0.1"])]).services);
+        site.services.append(&mut snapshot(&[], &[service("n/one").holds(&["10.0.0.1"])]).services);
         let after = of(&site);
         assert_eq!((after.waiting, after.assigned), (waiting(&[Reason::NoFreeAddress]), waiting(&[Reason::Assigned])));
     }

@@ -25,7 +25,7 @@ pub(crate) type Listers<'a> = BTreeMap<IpAddr, Option<&'a ServiceId>>;
 
 pub(crate) fn listers(snapshot: &Snapshot) -> Listers<'_> {
     let mut listers = Listers::new();
-    for (id, service) in &snapshot.services {
+    for (id, service) in snapshot.services.iter() {
         for address in &service.external_ips {
             listers.entry(*address).or_insert(Some(id)).take_if(|first| *first != id);
         }

@@ -82,7 +82,7 @@ pub async fn read_cluster(
     let mut issues = Vec::new();
     let mut snapshot = Snapshot {
         settings: settings.clone(),
-        services: objects_or_missing(services, Part::Services, &mut missing, &mut issues),
+        services: objects_or_missing(services, Part::Services, &mut missing, &mut issues).into(),
         eips: objects_or_missing(eips, Part::Eips, &mut missing, &mut issues),
         namespaces: objects_or_missing(namespaces, Part::Namespaces, &mut missing, &mut issues),
         nodes: objects_or_missing(nodes, Part::Nodes, &mut missing, &mut issues),

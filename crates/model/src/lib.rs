@@ -98,7 +98,7 @@ pub use service::{
     Transport,
 };
 pub use settings::{SelectionRule, ServiceSelection, Settings};
-pub use snapshot::Snapshot;
+pub use snapshot::{SharedMap, Snapshot};
 pub use speaker::{
     BgpReport, BlockedPath, CONFLICT_EXPIRY, Interface, Interfaces, LanReport, MAX_CONFLICTS, ReportedConflict,
     ReportedInterface, SpeakerReport, Taken, WithheldVip,

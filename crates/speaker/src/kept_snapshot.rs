@@ -101,11 +101,12 @@ impl KeptSnapshot {
     }
 
     pub(crate) fn write(&self, version: &str, now: Timestamp, out: &mut impl Write) -> io::Result<()> {
-        let mut out = Summing { out, sum: fnv([]) };
+        // postcard writes single bytes.
+        let mut out = io::BufWriter::new(Summing { out, sum: fnv([]) });
         out.write_all(MAGIC)?;
         postcard::to_io(&Header { format: FORMAT, version }, &mut out).map_err(io::Error::other)?;
         postcard::to_io(&(self, now), &mut out).map_err(io::Error::other)?;
-        let sum = out.sum;
+        let Summing { out, sum } = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         out.write_all(&sum.to_le_bytes())
     }
 

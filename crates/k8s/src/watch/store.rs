@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use ironlb_host::clock::now;
-use ironlb_model::{Issue, NodeName, ResourceVersion, Timestamp};
+use ironlb_model::{Issue, NodeName, ResourceVersion, SharedMap, Timestamp};
 use tokio::time::Instant;
 
 use crate::client::counters::WatchCounters;
@@ -36,7 +36,7 @@ pub struct Store<K: Kind> {
 pub(crate) type Matters<K> = Box<dyn Fn([Option<&<K as Kind>::Value>; 2]) -> bool + Send + Sync>;
 
 struct Contents<K: Kind> {
-    objects: BTreeMap<K::Key, Arc<K::Value>>,
+    objects: SharedMap<K::Key, K::Value>,
     issues: BTreeMap<K::Key, Vec<Issue>>,
     /// The uids of the objects that cannot be read.
     unreadable: BTreeMap<K::Key, String>,
@@ -83,7 +83,7 @@ impl<K: Kind> std::fmt::Debug for Store<K> {
 impl<K: Kind> Store<K> {
     pub(crate) fn new(signal: Signal) -> Self {
         let contents = Contents {
-            objects: BTreeMap::new(),
+            objects: SharedMap::default(),
             issues: BTreeMap::new(),
             unreadable: BTreeMap::new(),
             own: BTreeMap::new(),
@@ -174,6 +174,11 @@ impl<K: Kind> Store<K> {
     /// All objects. The values are shared, not copied.
     #[must_use]
     pub fn objects(&self) -> BTreeMap<K::Key, Arc<K::Value>> {
+        BTreeMap::clone(&self.shared_objects())
+    }
+
+    /// The same without a copy of the map. The next change of an object makes that copy.
+    pub(crate) fn shared_objects(&self) -> SharedMap<K::Key, K::Value> {
         self.contents().objects.clone()
     }
 
@@ -232,8 +237,8 @@ impl<K: Kind> Store<K> {
 
         let mut contents = self.contents();
         let changed =
-            !contents.has_listed || contents.objects != objects || contents.issues != issues || contents.own != own;
-        contents.objects = objects;
+            !contents.has_listed || *contents.objects != objects || contents.issues != issues || contents.own != own;
+        contents.objects = objects.into();
         contents.issues = issues;
         contents.unreadable = unreadable;
         contents.own = own;

@@ -28,7 +28,12 @@ fn service(line: &&str) -> Arc<Service> {
 /// A cluster with these Services, and the Eips that the conversion makes. It has seen the Services `seen`.
 fn snapshot(lines: &[&str], seen: &[&str], services: &[&str]) -> Snapshot {
     let cluster = Cluster { services: Some(seen.iter().map(service).collect()), ..Cluster::default() };
-    let services = services.iter().map(service).map(|service| (service.id.clone(), service)).collect();
+    let services = services
+        .iter()
+        .map(service)
+        .map(|service| (service.id.clone(), service))
+        .collect::<std::collections::BTreeMap<_, _>>()
+        .into();
     let mut snapshot = Snapshot { services, ..Snapshot::default() };
     suppose(&mut snapshot, &of_files(&[("f.yaml", &yaml(lines))], Some(&cluster)), false);
     snapshot

@@ -269,7 +269,7 @@ impl Cluster {
     fn decide(&mut self) -> bool {
         let Some(leader) = &mut self.leader else { return false };
         let now = Timestamp::ZERO + TIME_BETWEEN_STEPS * self.clock;
-        let mut snapshot = Snapshot { services: leader.view.clone(), ..Snapshot::default() };
+        let mut snapshot = Snapshot { services: leader.view.clone().into(), ..Snapshot::default() };
         snapshot.eips.insert(self.eip.name.clone(), Arc::clone(&self.eip));
         let mut has_decided = false;
         for planned in step(&snapshot, &mut leader.memory, now).actions {
