@@ -43,13 +43,9 @@ impl Vip<'_> {
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     let pools = Pools::new(snapshot);
     let nodes = nodes_by_address(snapshot);
-    let mut vips = Vec::new();
-    for of_address in holders(snapshot).chunk_by(|one, other| one.0 == other.0) {
-        if let Some(vip) = vip_of(of_address, snapshot, memory, &pools, &nodes) {
-            vips.push(vip);
-        }
-    }
-    vips
+    let holders = holders(snapshot);
+    let by_address = holders.chunk_by(|(one, _), (other, _)| one == other);
+    by_address.filter_map(|of_address| vip_of(of_address, snapshot, memory, &pools, &nodes)).collect()
 }
 
 /// The holders of all addresses of ironlb, in the order of the addresses.
