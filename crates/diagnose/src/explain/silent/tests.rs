@@ -14,7 +14,7 @@ use ironlb_model::{DrainCause, EipName, SpeakerReport};
 /// vip.
 fn site() -> Snapshot {
     let pool = eip("a", "10.0.0.1-10.0.0.9").with(|e| e.announcement = Announcement::Bgp);
-    let mut site = snapshot(&[pool], &[service("n/s").holds(&["10.0.0.1"])]);
+    let mut site = snapshot(&[pool], &[holder("n/s", "10.0.0.1")]);
     for node in ["n1", "n2"] {
         add_speaker(&mut site, node, &[], &[]);
         edit_report(&mut site, node, |report| {
@@ -26,6 +26,11 @@ fn site() -> Snapshot {
         report.bgp.advertised_count = 1;
     });
     site
+}
+
+/// Speakers announce only the addresses that ironlb or OpenELB has allocated.
+fn holder(id: &str, address: &str) -> Service {
+    service(id).holds(&[address]).with(|s| s.has_openelb_finalizer = true)
 }
 
 fn cut_power(site: &mut Snapshot, node: &str) {
@@ -99,7 +104,7 @@ fn ready_on(node: &str) -> Endpoint {
 #[test]
 fn local_service_is_advertised_only_by_nodes_with_endpoints() {
     let mut site = site();
-    let local = service("n/s").holds(&["10.0.0.1"]).with(|s| s.traffic_policy = TrafficPolicy::Local);
+    let local = holder("n/s", "10.0.0.1").with(|s| s.traffic_policy = TrafficPolicy::Local);
     site.endpoints.insert(local.id.clone(), Endpoints::new(vec![ready_on("n1")]).into());
     site.services.insert(local.id.clone(), local.into());
     assert_eq!(silent_nodes(&site), ["n2 NoLocalEndpoint"]);
@@ -113,7 +118,7 @@ fn only_a_local_service_on_the_same_address_explains_a_silent_node() {
         ("10.0.0.2", TrafficPolicy::Local, "n2 NotYetAnnounced"),
     ] {
         let mut site = site();
-        let other = service("n/t").holds(&[address]).with(|s| s.traffic_policy = policy);
+        let other = holder("n/t", address).ports(&[81]).with(|s| s.traffic_policy = policy);
         site.services.insert(other.id.clone(), other.into());
         assert_eq!(silent_nodes(&site), [want]);
     }
@@ -131,7 +136,7 @@ fn the_pods_of_all_services_of_an_address_explain_a_silent_node() {
     for (own, older, want) in rows {
         let mut site = site();
         for (id, nodes, number) in [("n/s", own, 81), ("n/a", older, 80)] {
-            let local = service(id).holds(&["10.0.0.1"]).with(|s| {
+            let local = holder(id, "10.0.0.1").with(|s| {
                 (s.traffic_policy, s.opt_in) = (TrafficPolicy::Local, ironlb_model::OptIn::OpenElb);
                 s.ports = [ironlb_model::Port { transport: ironlb_model::Transport::Tcp, number }].into();
             });
