@@ -301,7 +301,11 @@ fn report_unused(root: &Field<'_>) {
         kind if OTHER_KINDS.contains(&kind) => {}
         // MetalLB writes one for each node.
         "FRRConfiguration" if root.place().is_none() && root.object.name().starts_with("metallb-") => {}
-        "FRRConfiguration" | "FRR configuration" => {
+        "FRRConfiguration" => root.report_loss(
+            "ironlb does not run FRR, so keep frr-k8s for this object; remove `bfd` from the BgpPeers, because FRR \
+             needs the BFD port",
+        ),
+        "FRR configuration" => {
             root.report_loss(
                 "ironlb does not run FRR: it receives no routes, and has only the sessions of its BgpPeers",
             );

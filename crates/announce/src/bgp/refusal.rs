@@ -72,8 +72,8 @@ impl fmt::Display for NoSession {
             ),
             Self::WaitingForTakeOver { address } => write!(
                 f,
-                "another load balancer still serves {address}, and a router accepts only one session per node; remove \
-                 that load balancer"
+                "another load balancer still serves {address}, and a router accepts only one session per node; \
+                 continue with the migration guide"
             ),
         }
     }

@@ -51,8 +51,8 @@ fn fix_for(error: SessionError) -> &'static str {
         }
         SessionError::OtherSession => {
             "The router has another session with the node's address. If this lasts longer than the hold time, look for \
-             another BGP daemon on the node, such as that of Calico, Cilium or kube-vip. Give ironlb its own address \
-             or another router (docs/neighbors.md#calico-has-sessions-with-your-routers)."
+             another BGP daemon on the node, such as that of Calico, Cilium, kube-vip or frr-k8s. Give ironlb its own \
+             address or another router (docs/neighbors.md#calico-has-sessions-with-your-routers)."
         }
         SessionError::BfdDown => Reason::BfdDown.fix(),
         SessionError::Other => Reason::BgpSessionDown.fix(),
