@@ -43,6 +43,7 @@ pub use leases::election::Timing;
 pub use leases::leadership::{Candidacy, Leadership, Term};
 pub use leases::speaker_leases::{Holder, SpeakerLease, expire_reports};
 pub use metrics::{API_METRICS, ApiUse};
+pub use poll::references::NoPassword;
 pub use search::trusted::TrustedNamespaces;
 pub use stores::{Scope, Stores};
 pub use sync::send_if_changed;

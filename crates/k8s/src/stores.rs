@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use crate::client::counters::WatchCounters;
 use crate::client::{Clients, WatchError};
 use crate::leases::speaker_leases::SilentSpeakers;
-use crate::poll::references::References;
+use crate::poll::references::{NoPassword, References};
 use crate::search::openelb::{Detection, Search};
 use crate::search::trusted::TrustedNamespaces;
 use crate::sync::Signal;
@@ -357,8 +357,8 @@ impl Stores {
     }
 
     /// The password under a key of a Secret in the namespace of ironlb.
-    pub fn password(&self, secret: &str, key: &str) -> Result<Arc<str>, String> {
-        let references = self.references.as_ref().ok_or("this process does not read passwords")?;
+    pub fn password(&self, secret: &str, key: &str) -> Result<Arc<str>, NoPassword> {
+        let references = self.references.as_ref().ok_or_else(|| NoPassword::Unread(secret.to_owned()))?;
         references.password(secret, key)
     }
 

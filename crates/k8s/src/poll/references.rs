@@ -80,6 +80,17 @@ impl std::fmt::Debug for References {
     }
 }
 
+/// Why a speaker has no password for a key of a Secret.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NoPassword {
+    /// The first answer of the API server is missing, or no BgpPeer names the key.
+    #[error("Secret {0} has not been read yet")]
+    Unread(String),
+    /// The administrator must act.
+    #[error("{0}")]
+    Unusable(String),
+}
+
 impl References {
     pub(crate) fn start(
         client: Client,
@@ -147,12 +158,12 @@ impl References {
     }
 
     /// The password under this name and key.
-    pub(crate) fn password(&self, name: &str, key: &str) -> Result<Arc<str>, String> {
+    pub(crate) fn password(&self, name: &str, key: &str) -> Result<Arc<str>, NoPassword> {
         let read = self.lock();
         match read.passwords.get(&(name.to_owned(), key.to_owned())) {
             Some(PasswordReading { known: Some(password), .. }) => Ok(Arc::clone(password)),
-            Some(PasswordReading { trouble: Some(trouble), .. }) => Err(trouble.clone()),
-            _ => Err(format!("Secret {}/{name} has not been read yet", self.namespace)),
+            Some(PasswordReading { trouble: Some(trouble), .. }) => Err(NoPassword::Unusable(trouble.clone())),
+            _ => Err(NoPassword::Unread(format!("{}/{name}", self.namespace))),
         }
     }
 
@@ -366,9 +377,9 @@ mod tests {
     #[test]
     fn last_password_stays_after_its_secret_is_deleted() {
         let references = references();
-        assert_eq!(references.password("s", "password"), Err("Secret ns/s has not been read yet".to_owned()));
+        assert_eq!(references.password("s", "password"), Err(NoPassword::Unread("ns/s".to_owned())));
         references.update_passwords("s", ["password"].into_iter(), &Ok(Err("there is no Secret s".to_owned())));
-        assert_eq!(references.password("s", "password"), Err("there is no Secret s".to_owned()));
+        assert_eq!(references.password("s", "password"), Err(NoPassword::Unusable("there is no Secret s".to_owned())));
         references.update_passwords("s", ["password"].into_iter(), &Ok(Ok(secret(b"one"))));
         references.update_passwords("s", ["password"].into_iter(), &Ok(Err("there is no Secret s".to_owned())));
         assert_eq!(references.password("s", "password").as_deref(), Ok("one"));

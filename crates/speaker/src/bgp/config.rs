@@ -7,6 +7,7 @@ use ironlb_announce::{BgpIdentity, BgpPlan, Established, SessionSpec};
 use ironlb_bfd_proto as bfd;
 use ironlb_bgp::{Listener, Session, SessionStatus, Setup, Status};
 use ironlb_bgp_proto::{BfdUse, Config, FamilyConfig, HoldTime, OwnAddresses, RestartConfig, RouterId, Timing};
+use ironlb_k8s::NoPassword;
 use ironlb_model::{BfdSettings, IpFamily, Neighbor, Node, Password, Peering, RouterIdentity, SessionTimers};
 
 /// Sent to the router when a BgpPeer has `adminDown` (RFC 9003).
@@ -29,10 +30,16 @@ pub(crate) enum Unmet {
 }
 
 /// Arguments: the name of a Secret and a key in it.
-pub(crate) type Passwords<'a> = &'a dyn Fn(&str, &str) -> Result<Arc<str>, String>;
+pub(crate) type Passwords<'a> = &'a dyn Fn(&str, &str) -> Result<Arc<str>, NoPassword>;
 
-/// `status` has the results of the negotiations.
-pub(crate) fn wanted(plan: &BgpPlan, node: Option<&Node>, passwords: Passwords<'_>, status: &Status) -> Wanted {
+/// `status` has the results of the negotiations, and `running` the setup that the driver has.
+pub(crate) fn wanted(
+    plan: &BgpPlan,
+    node: Option<&Node>,
+    passwords: Passwords<'_>,
+    status: &Status,
+    running: &Setup,
+) -> Wanted {
     let Ok(own) = &plan.own else { return Wanted::default() };
     let mut wanted = Wanted::default();
     for (name, spec) in &plan.sessions {
@@ -40,7 +47,7 @@ pub(crate) fn wanted(plan: &BgpPlan, node: Option<&Node>, passwords: Passwords<'
         // routes.
         let negotiated = status.sessions.get(name).and_then(|status| status.negotiated.as_ref());
         let lacks_extended_next_hop = negotiated.is_some_and(|negotiated| !negotiated.extended_next_hop);
-        match session(spec, own, node, passwords, lacks_extended_next_hop) {
+        match session(spec, own, node, passwords, running.sessions.get(name), lacks_extended_next_hop) {
             Ok(session) => _ = wanted.setup.sessions.insert(name.clone(), session),
             Err(error) => _ = wanted.unmet.insert(name.clone(), Unmet::Config(error)),
         }
@@ -58,13 +65,19 @@ fn session(
     own: &BgpIdentity,
     node: Option<&Node>,
     passwords: Passwords<'_>,
+    running: Option<&Session>,
     lacks_extended_next_hop: bool,
 ) -> Result<Session, String> {
     let peering = &spec.peering;
     let password = match &peering.password {
         None => None,
         Some(Password::Plain(text)) => Some(text.as_str().into()),
-        Some(Password::Secret { name, key }) => Some(passwords(name, key)?),
+        Some(Password::Secret { name, key }) => match (passwords(name, key), running) {
+            (Ok(password), _) => Some(password),
+            // An edit of the BgpPeer arrives before the Secret that it names. To end the session would remove the routes.
+            (Err(NoPassword::Unread(_)), Some(running)) => running.password.clone(),
+            (Err(error), _) => return Err(error.to_string()),
+        },
     };
     let router_id = RouterId::new(own.router_id).ok_or("0.0.0.0 is not a valid BGP identifier")?;
 

@@ -84,7 +84,7 @@ impl BgpSessions {
     pub(crate) fn apply(&mut self, step: &Arc<Step>, snapshot: &Snapshot, own: &NodeName, passwords: Passwords<'_>) {
         let plan = &step.announcements.bgp;
         let node = snapshot.nodes.get(own).map(Arc::as_ref);
-        let Wanted { setup, unmet } = wanted(plan, node, passwords, &self.seen);
+        let Wanted { setup, unmet } = wanted(plan, node, passwords, &self.seen, &self.setup);
         for (name, error) in unmet.iter().filter(|(name, error)| self.unmet.get(*name) != Some(error)) {
             warn!(peer = name, error = error.to_string(), "cannot configure a session for this BgpPeer");
         }

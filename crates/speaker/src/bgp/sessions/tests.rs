@@ -4,6 +4,7 @@ use std::time::Duration;
 use ironlb_announce::{LocalView, Memory, step};
 use ironlb_bgp_proto::codec::Notification;
 use ironlb_bgp_proto::{BfdUse, Down, DownReason};
+use ironlb_k8s::NoPassword;
 use ironlb_model::{
     Announcement, Asn, BfdSettings, BgpConf, BgpPeer, BgpReport, FamilySettings, GracefulRestart, IpFamily,
     LocalBgpConfig, Neighbor, NextHop, Password, Peering, Selector, Timestamp,
@@ -45,12 +46,18 @@ fn plan(snapshot: &Snapshot) -> BgpPlan {
     decided(snapshot).announcements.bgp
 }
 
-fn no_password(name: &str, key: &str) -> Result<Arc<str>, String> {
-    Err(format!("no {name}/{key}"))
+fn no_password(name: &str, key: &str) -> Result<Arc<str>, NoPassword> {
+    Err(NoPassword::Unusable(format!("no {name}/{key}")))
 }
 
 fn configured(snapshot: &Snapshot) -> Wanted {
-    wanted(&plan(snapshot), snapshot.nodes.get(&own()).map(Arc::as_ref), &no_password, &Status::default())
+    wanted(
+        &plan(snapshot),
+        snapshot.nodes.get(&own()).map(Arc::as_ref),
+        &no_password,
+        &Status::default(),
+        &Setup::default(),
+    )
 }
 
 #[test]
@@ -115,6 +122,19 @@ fn session_without_its_password_stops_no_other_session() {
     let Wanted { setup, unmet } = configured(&with_peers(&[("guarded", guarded), ("open", peering())]));
     assert_eq!(setup.sessions.keys().collect::<Vec<_>>(), ["open"]);
     assert_eq!(unmet, [("guarded".to_owned(), Unmet::Config("no s/k".to_owned()))].into());
+}
+
+#[test]
+fn session_keeps_its_password_until_a_new_secret_is_read() {
+    let with = |password| with_peers(&[("r", Peering { password: Some(password), ..peering() })]);
+    let running = configured(&with(Password::Plain("old".to_owned()))).setup;
+    let edited = with(Password::Secret { name: "s".to_owned(), key: "k".to_owned() });
+    let node = edited.nodes.get(&own()).map(Arc::as_ref);
+    let setup = |passwords, running| wanted(&plan(&edited), node, passwords, &Status::default(), running).setup;
+
+    let (unread, none) = (|name: &str, _: &str| Err(NoPassword::Unread(name.to_owned())), Setup::default());
+    assert_eq!(setup(&unread, &running), running);
+    assert_eq!([setup(&unread, &none), setup(&no_password, &running)], [Setup::default(), Setup::default()]);
 }
 
 #[test]
