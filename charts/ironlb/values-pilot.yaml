@@ -1,6 +1,6 @@
 # A pilot beside MetalLB (docs/other-load-balancers.md). Set eips.pilot.spec.address to a range that is in no pool of MetalLB.
 
-# ironlb serves only the Services that have its class or its annotation.
+# Give the pilot's Services ironlb's class. MetalLB ignores them, and ironlb writes only those with its class or annotation.
 serviceSelection: annotated
 
 eips:

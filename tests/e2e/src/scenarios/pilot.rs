@@ -17,7 +17,7 @@ use crate::{owner, web};
 /// It deletes the CRDs, and installs ironlb again.
 pub const SCENARIO: Scenario = Scenario {
     name: "pilot",
-    shows: "the pilot's values serve a Service with ironlb's class from the chosen node, without optional privileges, and write no other Service; the privileges can be added, and the pilot leaves nothing behind",
+    shows: "the pilot's values serve a Service with ironlb's class from the chosen node, without optional privileges, and write no other Service; the privileges can be added, and the pilot leaves no objects behind",
     first_address: 86,
     run: |ns| Box::pin(run(ns)),
 };
