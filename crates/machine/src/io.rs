@@ -150,7 +150,8 @@ pub enum Event {
     KeptSnapshot(bool),
 }
 
-/// One decision, with all that must be written because of it.
+/// One decision, with all that must be written because of it. The large parts are shared, because each change of a pod
+/// copies and compares it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision {
     /// The objects. The decision also holds for each later snapshot that [changes nothing](ironlb_announce::changes_decision).
@@ -171,10 +172,10 @@ pub struct Decision {
     /// plan must not be applied.
     pub runs_bgp: bool,
     /// The content of the Speaker object.
-    pub report: Report,
+    pub report: Arc<Report>,
     /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file
     /// and corrects no write of another process, because that may be the next speaker.
-    pub kept: Option<(HandOver, Vec<HelloKey>)>,
+    pub kept: Option<(Arc<HandOver>, Vec<HelloKey>)>,
 }
 
 impl Decision {
@@ -186,14 +187,14 @@ impl Decision {
             self;
         let is_same = (is_current, last_contact) == (&old.is_current, &old.last_contact)
             && (heard, lost, move_requests) == (&old.heard, &old.lost, &old.move_requests)
-            && report.shared == old.report.shared
+            && (Arc::ptr_eq(report, &old.report) || report.shared == old.report.shared)
             && (Arc::ptr_eq(step, &old.step) || *step == old.step);
         !is_same || changes_rules(&old.snapshot, snapshot)
     }
 }
 
 /// What the Speaker object shows of the decisions.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     /// What the controller and other speakers read.
     pub shared: SpeakerReport,

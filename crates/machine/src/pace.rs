@@ -54,10 +54,12 @@ impl<T: PartialEq> Pace<T> {
             return None;
         }
 
-        let due = match &self.written {
+        let due = match &mut self.written {
             Some((written, written_at)) if *written == content => {
                 self.changed_at = None;
                 if !has_drifted {
+                    // Its parts are shared with the next content, so that comparison is fast.
+                    *written = content;
                     return None;
                 }
                 *written_at + CORRECT_AFTER

@@ -373,7 +373,7 @@ impl Speaker {
     fn publish_decision(&mut self, snapshot: Arc<Snapshot>, mut step: Step) {
         let heard = self.heard_nodes(&snapshot);
         let mut report = self.report(&snapshot, &heard, &mut step.announcements);
-        let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
+        let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims().into(), self.keys.used()));
         let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
         if !self.life.runs_bgp() {
             // A speaker that exits may have no successor, because its node may be shutting down.
@@ -394,7 +394,7 @@ impl Speaker {
             lost: self.lost_nodes(),
             move_requests: self.planned_moves.requests.clone(),
             runs_bgp,
-            report,
+            report: Arc::new(report),
             kept,
         };
         self.outputs.push_back(Output::Decided(Box::new(decision)));

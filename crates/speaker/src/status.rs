@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ironlb_announce::MAX_OWNED;
 use ironlb_api::{
@@ -24,7 +25,7 @@ use crate::rules::MissingRules;
 /// The report of the machine, and what only the kernel, the Secret and the BGP sessions show.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SpeakerFacts {
-    pub(crate) report: Report,
+    pub(crate) report: Arc<Report>,
     /// Set while the kernel of this node answers for vips.
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
     pub(crate) return_path: crate::return_path::Warning,
@@ -140,9 +141,12 @@ impl SpeakerFacts {
     }
 }
 
-/// The status of the SpeakerSummary.
-pub(crate) fn summary(report: &SpeakerReport, unusable: &UnusableGateways) -> SummaryStatus {
-    let summary = SpeakerSummary::from(report);
+pub(crate) fn summary(report: &SpeakerReport, unusable: &UnusableGateways) -> SpeakerSummary {
+    let unusable_gateways = unusable.iter().flat_map(|(messages, _)| messages.keys().cloned()).collect();
+    SpeakerSummary { unusable_gateways, ..report.into() }
+}
+
+pub(crate) fn summary_status(summary: &SpeakerSummary) -> SummaryStatus {
     let peers: BTreeSet<&String> =
         summary.bgp.routers.keys().chain(summary.bgp.established.keys()).chain(summary.bgp.kept.keys()).collect();
     let interfaces = summary.interfaces.iter().map(|interface| SummaryInterface {
@@ -158,7 +162,7 @@ pub(crate) fn summary(report: &SpeakerReport, unusable: &UnusableGateways) -> Su
         macs: texts(&summary.macs),
         other_addresses: texts(&summary.other_addresses),
         kube_proxy_answers: summary.kube_proxy,
-        unusable_gateways: texts(unusable.iter().flat_map(|(messages, _)| messages.keys())),
+        unusable_gateways: texts(&summary.unusable_gateways),
         key_id: summary.key_id.clone(),
         recently_owned: texts(&summary.recently_owned),
         failed_probes: texts(&summary.failed_probes),
@@ -418,7 +422,7 @@ mod tests {
         };
 
         let unusable = Some((report.unusable_gateways.clone(), WallTime(1)));
-        let status = Some(summary(&report, &unusable));
+        let status = Some(summary_status(&summary(&report, &unusable)));
         let read = Summaries::read(ironlb_api::SpeakerSummary { status, ..Default::default() });
         assert_eq!(read.value, Some(SpeakerSummary::from(&report)));
     }

@@ -252,8 +252,10 @@ impl Worker {
         }
         kube_proxy.ask(step.probes.clone());
 
-        self.decision = Some(decision);
-        self.choose_aggregates();
+        let step = Arc::clone(step);
+        if self.decision.replace(decision).is_none_or(|last| !Arc::ptr_eq(&last.step, &step)) {
+            self.choose_aggregates();
+        }
         self.check_kernel_answers();
         self.check_losses();
         self.write();

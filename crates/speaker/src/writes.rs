@@ -5,19 +5,18 @@ use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_api::SummaryStatus;
 use ironlb_host::{Backoff, clock};
 use ironlb_k8s::watch::kind::OwnStatus;
 use ironlb_k8s::{Outcome, Stores, Writer};
 use ironlb_machine::{HandOver, Pace};
-use ironlb_model::{HelloKey, NodeName, WallTime};
+use ironlb_model::{HelloKey, NodeName, SpeakerSummary, WallTime};
 use ironlb_telemetry::fields;
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
 use crate::kept_snapshot::KeptSnapshot;
 use crate::state_directory::{CLAIMS, KEYS, SNAPSHOT, StateDirectory};
-use crate::status::SpeakerFacts;
+use crate::status::{SpeakerFacts, summary_status};
 
 /// The first and the longest pause after a failed write. Jitter adds up to as much again. Chosen: after an outage of
 /// the API server, other nodes rely on an old report for that long.
@@ -68,8 +67,8 @@ impl Target {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Content {
     Speaker(Box<SpeakerFacts>),
-    Summary(Box<SummaryStatus>),
-    Claims(HandOver),
+    Summary(Box<SpeakerSummary>),
+    Claims(Arc<HandOver>),
     Keys(Vec<HelloKey>),
     Snapshot(Arc<KeptSnapshot>),
 }
@@ -92,7 +91,7 @@ enum Failure {
 struct History {
     pace: Pace<Content>,
     /// The status that the last successful write sent.
-    sent: Option<OwnStatus>,
+    sent: Option<Arc<OwnStatus>>,
     backoff: Backoff,
     /// The number of writes with an unknown outcome since the last success.
     unknown: u32,
@@ -111,10 +110,20 @@ impl History {
         }
     }
 
+    fn has_drifted(&mut self, stored: Option<Arc<OwnStatus>>) -> bool {
+        let is_shared = stored.as_ref().zip(self.sent.as_ref()).is_some_and(|(stored, sent)| Arc::ptr_eq(stored, sent));
+        let is_same = is_shared || stored == self.sent;
+        if is_same {
+            // A status can list 1,000 vips, so only the first comparison reads it.
+            self.sent = stored;
+        }
+        !is_same
+    }
+
     fn end_write(&mut self, target: &Target, written: Written) {
         let (message, extra_wait) = match written {
             Ok(status) => {
-                (self.sent, self.unknown, self.problem) = (status, 0, None);
+                (self.sent, self.unknown, self.problem) = (status.map(Arc::new), 0, None);
                 self.backoff.succeeded();
                 return self.pace.end(Ok(()), clock::now());
             }
@@ -170,7 +179,7 @@ impl Writes {
         let mut before = std::mem::take(&mut self.targets);
         for (target, content) in wanted {
             let mut history = before.remove(&target).unwrap_or_else(|| History::new(&target));
-            let has_drifted = corrects_drift && self.places.stored(&target).as_deref() != history.sent.as_ref();
+            let has_drifted = corrects_drift && history.has_drifted(self.places.stored(&target));
             if let Some(content) = history.pace.begin(content, has_drifted, clock::now()).cloned() {
                 let places = Arc::clone(&self.places);
                 let target = target.clone();
@@ -231,8 +240,8 @@ impl Places {
                 check_outcome(writer.apply_speaker(node, &status).await)?;
                 Ok(Some(OwnStatus::Speaker(status.into())))
             }
-            Content::Summary(status) => {
-                let status = status.within_limits();
+            Content::Summary(summary) => {
+                let status = summary_status(&summary).within_limits();
                 check_outcome(writer.apply_summary(node, &status).await)?;
                 Ok(Some(OwnStatus::Summary(status.into())))
             }

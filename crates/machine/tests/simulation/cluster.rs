@@ -587,7 +587,8 @@ impl Cluster {
             }
             Output::Defend(interface, vip) => self.tell(pid, 0, Message::Announcement(frames::lan_at(&interface), vip)),
             Output::Decided(decision) => {
-                if let Some(kept) = decision.kept.clone() {
+                if let Some((claims, keys)) = &decision.kept {
+                    let kept = (HandOver::clone(claims), keys.clone());
                     let node = self.node_mut(node);
                     (node.kept, node.kept_snapshot) = (kept, Some(Arc::clone(&decision.snapshot)));
                 }
