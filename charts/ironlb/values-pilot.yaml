@@ -13,7 +13,7 @@ controller:
 
 speaker:
   priorityClassName: ""
-  nodeSelector: {ironlb.io/pilot: "true"}
+  nodeSelector: {ironlb-pilot: "true"}
   # Without NET_ADMIN: no nftables rules, no changes of conntrack, and a cordon moves no address.
   nftables: {enabled: false}
   # Without SYS_NICE.

@@ -64,10 +64,15 @@ async fn snapshot_follows_the_cluster() -> Result<()> {
         }
         create(&slices, object).await?;
     }
-    eventually("both slices", || {
-        stores.snapshot(&settings).is_some_and(|s| s.endpoints.get(&id).is_some_and(|e| e.all().len() == 2))
-    })
-    .await?;
+    eventually("both slices", || stores.endpoints.objects().len() == 2).await?;
+
+    // A snapshot has the endpoints as soon as the Service has an address.
+    assert!(!stores.snapshot(&settings).context("a snapshot")?.endpoints.contains_key(&id));
+    let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.77"}]}}});
+    services.patch_status("watched-before", &PatchParams::default(), &Patch::Merge(status)).await?;
+    eventually("the address", || stores.services.get(&id).is_some_and(|one| one.addresses().next().is_some())).await?;
+    let snapshot = stores.snapshot(&settings).context("a snapshot")?;
+    assert_eq!(snapshot.endpoints.get(&id).map(|endpoints| endpoints.all().len()), Some(2));
     assert_eq!(stores.endpoints.objects().len(), 2);
     Ok(())
 }
