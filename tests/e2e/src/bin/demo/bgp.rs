@@ -114,7 +114,11 @@ async fn node_dies(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr)
     let victim = cluster.site.nodes().last().context("a node")?;
     console.step(&format!("The power of {} is cut", victim.name()));
     console.print("Each node has a pod, so one dies too. Behind each router a client connects 100 times per second.");
-    console.waiting("starting a pod on each node", web::spread(ns)).await.0?;
+    // The power cut in Layer 2 has given each node a pod.
+    let has_pod = wait_for(PATIENCE, "a ready pod on the node", || async {
+        Ok(web::ready_pods(ns).await?.values().any(|node| node == victim.name()).then_some(()))
+    });
+    console.waiting("its pod", has_pod).await.0?;
     let probes = RouterProbe::begin(ns, vip, "demo").await?;
     cluster.site.cable(victim.name(), false)?;
     let begun = SystemTime::now();
