@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const ROWS: [(Change, &str, f64); 3] = [
     (Change::InternalPod, "a pod of a ClusterIP Service", 1.0),
     (Change::ReplacedPod, "a replaced pod", 2.0),
-    (Change::MovedAddress, "a moved address", 20.0),
+    (Change::MovedAddress, "a moved address", 50.0),
 ];
 
 fn main() -> Result<ExitCode> {
