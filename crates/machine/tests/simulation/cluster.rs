@@ -408,7 +408,7 @@ impl Cluster {
     }
 
     /// The last decision of each speaker that announces.
-    fn decisions(&self) -> impl Iterator<Item = (u32, &Decision)> {
+    pub(crate) fn decisions(&self) -> impl Iterator<Item = (u32, &Decision)> {
         let running = self.processes.iter().filter(|process| process.is_running);
         running.filter_map(|process| Some((process.node, process.decision.as_deref()?)))
     }

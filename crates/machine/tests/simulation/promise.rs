@@ -134,6 +134,16 @@ fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
 }
 
+/// True while the report of a dead node is valid, and a speaker has never heard any node. That speaker cannot tell the
+/// death from a LAN that drops hellos, so it leaves a shared vip to the node that has all pods.
+fn waits_for_unheard_node(cluster: &Cluster) -> bool {
+    let has_report = |node: u32| cluster.site.speakers.get(&site::node_name(node)).is_some_and(|report| report.ready);
+    let mut decisions = cluster.decisions().map(|(_, decision)| decision);
+    cluster.has_api_server
+        && cluster.all().any(|node| cluster.node(node).is_off && has_report(node))
+        && decisions.any(|one| one.lost.is_empty() && one.heard.values().all(|nodes| nodes.is_empty()))
+}
+
 /// Layer 2: a client gets an answer, and only from nodes that serve it.
 fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     let lan = lan_of(vip);
@@ -148,6 +158,9 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
         cluster.answering(lan, vip).chain(slow).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect();
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
+        if later_service(cluster, vip).is_some() && waits_for_unheard_node(cluster) {
+            return None;
+        }
         let has_old_objects = cluster.all().any(is_behind);
         let limit = if has_old_objects {
             CUT_OFF
