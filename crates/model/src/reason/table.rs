@@ -241,7 +241,8 @@ reasons! {
             "`ironlb bgp` shows how often. If it keeps happening, check the link, the router's logs and load, and the \
              BGP and BFD timers. Also check that no other BGP daemon on the node connects to this router.";
         BfdDown: Error, "A BFD session is down.",
-            "Enable BFD for each node on the router, and allow UDP port 3784 in both directions (4784 for multihop).";
+            "Enable BFD for each node on the router, and allow UDP port 3784 in both directions (4784 for multihop). \
+             No other program on the node, such as FRR, may use that port.";
         AddressFamilyNotEnabled: Error, "No session carries routes of this address family.",
             "List the family in `spec.afiSafis` of the BgpPeer and in `spec.families` of the BgpConf, and enable it on \
              the router. The node may also need an InternalIP of this family.";
