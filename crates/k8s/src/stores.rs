@@ -335,8 +335,8 @@ impl Stores {
         let found = self.openelb.as_ref().and_then(|detection| detection.found()).unwrap_or_default();
         let nodes = self.nodes.objects();
         let services = self.services.shared_objects();
-        let with_address = services.values().filter(|service| service.addresses().next().is_some());
-        let endpoints = self.endpoints.view().merged_of(with_address.map(|service| &service.id));
+        // Speakers keep only Services with an address. The endpoints of others change often and matter to no decision.
+        let endpoints = self.endpoints.view().merged_of(services.keys());
 
         Some(Snapshot {
             openelb: found.openelb,

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use ironlb_announce::Snapshot;
 use ironlb_model::{Password, Settings, Timestamp, fnv, seeded_fnv};
 use ironlb_telemetry::fields;
+use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
@@ -101,12 +102,10 @@ impl KeptSnapshot {
     }
 
     pub(crate) fn write(&self, version: &str, now: Timestamp, out: &mut impl Write) -> io::Result<()> {
-        // postcard writes single bytes.
-        let mut out = io::BufWriter::new(Summing { out, sum: fnv([]) });
         out.write_all(MAGIC)?;
-        postcard::to_io(&Header { format: FORMAT, version }, &mut out).map_err(io::Error::other)?;
-        postcard::to_io(&(self, now), &mut out).map_err(io::Error::other)?;
-        let Summing { out, sum } = out.into_inner().map_err(io::IntoInnerError::into_error)?;
+        let content = (Header { format: FORMAT, version }, self, now);
+        let summing = Summing { out: &mut *out, sum: fnv(MAGIC.iter().copied()) };
+        let sum = postcard::serialize_with_flavor(&content, summing).map_err(io::Error::other)?;
         out.write_all(&sum.to_le_bytes())
     }
 
@@ -137,15 +136,17 @@ struct Summing<'w, W> {
     sum: u64,
 }
 
-impl<W: Write> Write for Summing<'_, W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.out.write(bytes)?;
-        self.sum = seeded_fnv(self.sum ^ fnv([]), bytes.iter().copied().take(written));
-        Ok(written)
+/// Byte by byte, because most values have one or two bytes, and musl's `memcpy` is slow for those.
+impl<W: Write> Flavor for Summing<'_, W> {
+    type Output = u64;
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.sum = seeded_fnv(self.sum ^ fnv([]), [byte]);
+        self.out.write_all(&[byte]).map_err(|_| postcard::Error::SerializeBufferFull)
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        self.out.flush()
+    fn finalize(self) -> postcard::Result<u64> {
+        Ok(self.sum)
     }
 }
 
