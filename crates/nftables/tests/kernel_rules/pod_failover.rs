@@ -144,11 +144,12 @@ fn a_short_outage_moves_answered_udp_flows_only_on_port_53() {
 fn a_pod_that_replies_keeps_its_connections_and_flows() {
     for site in sites() {
         prepare(&site);
-        let [replies, silent, closed] = [53, 54, 55].map(|port| UdpPod::new(&site, port));
+        // Port 55 is never bound. A closed socket would live on in each child process that another test is starting.
+        let [replies, silent] = [53, 54].map(|port| UdpPod::new(&site, port));
         let ports = |outage| {
             let tcp =
                 FailoverPort { dead: vec![(SocketAddr::new(site.address(1, 3), 80), outage)], ..site.failover_port(1) };
-            let ports = [tcp, replies.dead_port(outage), silent.dead_port(outage), closed.dead_port(outage)];
+            let ports = [tcp, replies.dead_port(outage), silent.dead_port(outage), dead_udp_port(&site, 55, outage)];
             PodFailover {
                 masquerade_mark: 0x4000,
                 ports: ports.map(|port| FailoverPort { living: Vec::new(), ..port }).into(),
@@ -160,7 +161,6 @@ fn a_pod_that_replies_keeps_its_connections_and_flows() {
         let table = site.load(1, "t", Feature::Pods, &rules(&short));
 
         silent.exchange(&udp_client(&site), false);
-        drop(closed.socket);
         let refused = udp_client(&site);
         refused.connect((site.vip(), 55)).and_then(|()| refused.send(&[1])).unwrap();
         assert_eq!(refused.recv(&mut [0]).unwrap_err().kind(), ConnectionRefused);
@@ -207,7 +207,11 @@ impl<'a> UdpPod<'a> {
     }
 
     fn dead_port(&self, outage: Outage) -> FailoverPort {
-        let port = Port { transport: Transport::Udp, number: self.address.port() };
-        FailoverPort { port, dead: vec![(self.address, outage)], ..self.site.failover_port(1) }
+        dead_udp_port(self.site, self.address.port(), outage)
     }
+}
+
+fn dead_udp_port(site: &Site, number: u16, outage: Outage) -> FailoverPort {
+    let dead = vec![(SocketAddr::new(site.address(1, 3), number), outage)];
+    FailoverPort { port: Port { transport: Transport::Udp, number }, dead, ..site.failover_port(1) }
 }
