@@ -83,10 +83,14 @@ async fn cut_power(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     fabric::wait_for_next_hops(ns, vip, &["n1", "n2"]).await?;
     web::all_are_answered_for(ns, &client, vip.into()).await?;
     ensure!(web::ready_pods(ns).await?.contains_key("web-n3"), "Kubernetes has noticed the failure first");
-    for (what, probe) in [("last late TCP connection", tcp), ("last lost UDP query", udp)] {
+    for (what, probe) in
+        [("until 99% of TCP connections are on time", tcp), ("until 99% of UDP queries are answered", udp)]
+    {
         let failures = ClientFailures::of(&web::stop(probe).await?, cut_at);
         ns.print(&format!("{what}: {failures}"));
-        ns.record_time(what, failures.until_last);
+        // Not the last failure: for 5 s, a query that reuses a source port can follow its old conntrack entry.
+        let last = failures.failures.iter().nth_back(failures.attempts / 100);
+        ns.record_time(what, last.and_then(|last| last.started.duration_since(cut_at).ok()).unwrap_or_default());
     }
 
     n3.power_on().await?;
