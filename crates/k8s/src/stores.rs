@@ -335,8 +335,9 @@ impl Stores {
         let found = self.openelb.as_ref().and_then(|detection| detection.found()).unwrap_or_default();
         let nodes = self.nodes.objects();
         let services = self.services.shared_objects();
-        // Speakers keep only Services with an address. The endpoints of others change often and matter to no decision.
-        let endpoints = self.endpoints.view().merged_of(services.keys());
+        // Speakers also keep Services that have only external IPs. Their endpoints must cause no decision.
+        let with_address = services.iter().filter(|(_, service)| service.addresses().next().is_some());
+        let endpoints = self.endpoints.view().merged_of(with_address.map(|(id, _)| id));
 
         Some(Snapshot {
             openelb: found.openelb,

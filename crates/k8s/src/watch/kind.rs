@@ -251,12 +251,12 @@ impl EndpointsByService {
     /// The endpoints of these Services, which must be sorted.
     pub(crate) fn merged_of<'a>(
         &self,
-        services: impl ExactSizeIterator<Item = &'a ServiceId>,
+        services: impl Iterator<Item = &'a ServiceId>,
     ) -> BTreeMap<ServiceId, Arc<model::Endpoints>> {
         let merged = locked(&self.merged);
         // One pass over both replaces a search for each Service.
         let mut all = merged.iter().peekable();
-        let mut found = Vec::with_capacity(services.len());
+        let mut found = Vec::with_capacity(services.size_hint().1.unwrap_or_default());
         for service in services {
             while all.next_if(|(other, _)| *other < service).is_some() {}
             found.extend(all.next_if(|(other, _)| *other == service).map(|(id, one)| (id.clone(), Arc::clone(one))));

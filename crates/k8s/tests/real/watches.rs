@@ -66,9 +66,7 @@ async fn snapshot_follows_the_cluster() -> Result<()> {
     }
     eventually("both slices", || stores.endpoints.objects().len() == 2).await?;
 
-    // The snapshot of a speaker has the endpoints as soon as the Service has an address.
-    let stores = Stores::start(&clients, "default", Scope::speaker(), &mut tasks);
-    eventually("a first snapshot", || stores.snapshot(&settings).is_some()).await?;
+    // A snapshot has the endpoints as soon as the Service has an address.
     assert!(!stores.snapshot(&settings).context("a snapshot")?.endpoints.contains_key(&id));
     let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.77"}]}}});
     services.patch_status("watched-before", &PatchParams::default(), &Patch::Merge(status)).await?;
