@@ -110,7 +110,7 @@ pub async fn read_cluster(
 
 async fn list_slices(client: &Client, endpoints_of: EndpointsOf<'_>) -> Result<Arc<Store<EndpointSlices>>, WatchError> {
     match endpoints_of {
-        // Also those of the Services with which it may share its nodes.
+        // The whole namespace, because Services that share the address also decide which nodes announce it.
         EndpointsOf::One(id) => list_selected(client, |api| Api::namespaced(api, id.namespace.as_str()), None).await,
         EndpointsOf::All => list_all::<EndpointSlices>(client).await,
         EndpointsOf::None => Ok(Arc::new(Store::new(Signal::default()))),

@@ -28,10 +28,10 @@ pub(super) const EVER: Duration = Duration::from_millis(10);
 /// A Service with pods on more nodes causes no pings. Chosen: one node then has under 2 % of its connections.
 const MAX_NODES: usize = 50;
 
-/// The most doublings after losses. Chosen: a ping every 4 s, and a verdict after 48 pings, in 5 s.
+/// Lost pings double the period at most this many times. Chosen: a ping every 4 s, and a verdict after 48 pings, in 5 s.
 const MAX_DOUBLINGS: u32 = 4;
 
-/// Each such time without a loss takes back one doubling. Chosen: a rate limit is then seldom reached.
+/// A doubled period is halved after this time without a lost ping. Chosen: the pings then seldom reach a rate limit.
 const HALVED_AFTER: Duration = Duration::from_mins(2);
 
 /// A verdict ends after this time in which Kubernetes has contradicted it. Chosen: twice the time in which a dead node

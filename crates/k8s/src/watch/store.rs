@@ -177,7 +177,7 @@ impl<K: Kind> Store<K> {
         BTreeMap::clone(&self.shared_objects())
     }
 
-    /// The same without a copy of the map. The next change of an object makes that copy.
+    /// All objects, without a copy of the map. The next change of an object makes that copy.
     pub(crate) fn shared_objects(&self) -> SharedMap<K::Key, K::Value> {
         self.contents().objects.clone()
     }

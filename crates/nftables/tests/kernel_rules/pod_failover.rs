@@ -144,7 +144,7 @@ fn a_short_outage_moves_answered_udp_flows_only_on_port_53() {
 fn a_pod_that_replies_keeps_its_connections_and_flows() {
     for site in sites() {
         prepare(&site);
-        // Port 55 is never bound. A closed socket would live on in each child process that another test is starting.
+        // Port 55 is never bound. A closed socket stays open in a child process that another test is starting.
         let [replies, silent] = [53, 54].map(|port| UdpPod::new(&site, port));
         let ports = |outage| {
             let tcp =
