@@ -4,9 +4,8 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use ironlb_model::{Endpoints, IpFamily, NodeName, PodKey, Service, TrafficPolicy};
+use ironlb_model::{Endpoints, IpFamily, NodeName, PodKey, ReplacedEndpoints, Service, TrafficPolicy};
 
 use crate::Snapshot;
 use crate::rules::has_pod_failover;
@@ -55,42 +54,14 @@ struct Change<'a> {
 }
 
 /// `None` if the snapshots differ in more than that.
-#[deny(unused_variables, reason = "a new field must be compared")]
 fn changed_endpoints<'a>(old: &'a Snapshot, new: &'a Snapshot) -> Option<Vec<Change<'a>>> {
-    let Snapshot {
-        settings,
-        services,
-        eips,
-        namespaces,
-        nodes,
-        endpoints,
-        speakers,
-        bgp_confs,
-        bgp_peers,
-        policies,
-        issues,
-        openelb,
-        late_openelb,
-        other_load_balancers,
-    } = new;
-    // Unchanged objects share their allocation, so these comparisons read only keys and pointers.
-    let is_same = (speakers, nodes, eips, services) == (&old.speakers, &old.nodes, &old.eips, &old.services)
-        && (bgp_confs, bgp_peers, policies) == (&old.bgp_confs, &old.bgp_peers, &old.policies)
-        && (settings, namespaces, issues) == (&old.settings, &old.namespaces, &old.issues)
-        && (openelb, late_openelb, other_load_balancers)
-            == (&old.openelb, &old.late_openelb, &old.other_load_balancers);
-    if !is_same || endpoints.len() != old.endpoints.len() {
-        return None;
-    }
-
+    let services = &new.services;
     let mut changed = Vec::new();
-    for ((old_id, old), (id, new)) in old.endpoints.iter().zip(endpoints) {
-        if old_id != id || !(Arc::ptr_eq(old, new) || old.is_usable_like(new)) {
+    for ReplacedEndpoints { id, old, new } in new.replaced_endpoints(old)? {
+        if !old.is_usable_like(new) {
             return None;
         }
-        if !Arc::ptr_eq(old, new) {
-            changed.push(Change { service: services.get(id)?, old, new });
-        }
+        changed.push(Change { service: services.get(id)?, old, new });
     }
     Some(changed)
 }

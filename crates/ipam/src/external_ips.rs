@@ -14,7 +14,7 @@ use crate::verdict::ServiceVerdict;
 /// They never change an address that the Service has or had. kube-proxy may not apply source ranges to them.
 pub(crate) fn are_requests(service: &Service) -> bool {
     !service.external_ips.is_empty()
-        && service.addresses().next().is_none()
+        && !service.has_address()
         && service.record.all().next().is_none()
         && service.requested.is_empty()
         && service.source_ranges.is_none()

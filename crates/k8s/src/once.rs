@@ -11,7 +11,7 @@ use futures::StreamExt;
 use http::StatusCode;
 use http::header::DATE;
 use ironlb_model::{
-    Controller, Endpoints, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot,
+    Controller, EndpointsMap, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot,
 };
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -118,7 +118,7 @@ async fn list_slices(client: &Client, endpoints_of: EndpointsOf<'_>) -> Result<A
 }
 
 /// The endpoints of all Services. `None` if they cannot be read.
-pub async fn read_endpoints(client: &Client) -> Option<BTreeMap<ServiceId, Arc<Endpoints>>> {
+pub async fn read_endpoints(client: &Client) -> Option<EndpointsMap> {
     let store = list_all::<EndpointSlices>(client).await.ok()?;
     Some(store.view().merged())
 }

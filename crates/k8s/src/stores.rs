@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use ironlb_host::clock::now;
-use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Service, Settings, Snapshot, SpeakerSummary, Timestamp};
+use ironlb_model::{
+    EndpointsMap, Issue, NodeName, OtherLoadBalancer, Service, Settings, Snapshot, SpeakerSummary, Timestamp,
+};
 use kube::Api;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -335,9 +337,9 @@ impl Stores {
         let found = self.openelb.as_ref().and_then(|detection| detection.found()).unwrap_or_default();
         let nodes = self.nodes.objects();
         let services = self.services.shared_objects();
-        // Speakers also keep Services that have only external IPs. Their endpoints must cause no decision.
-        let with_address = services.iter().filter(|(_, service)| service.addresses().next().is_some());
-        let endpoints = self.endpoints.view().merged_of(with_address.map(|(id, _)| id));
+        let watches_endpoints = self.endpoints.relists.is_some();
+        let endpoints =
+            if watches_endpoints { self.endpoints.view().merged_of(&services) } else { EndpointsMap::default() };
 
         Some(Snapshot {
             openelb: found.openelb,
@@ -426,7 +428,7 @@ pub(crate) fn service_matters(change: [Option<&Service>; 2]) -> bool {
 fn slice_matters(services: Arc<Store<Services>>) -> Matters<EndpointSlices> {
     Box::new(move |change| {
         let mut services = change.into_iter().flatten().filter_map(|slice| services.get(&slice.service));
-        services.any(|service| service.addresses().next().is_some())
+        services.any(|service| service.has_address())
     })
 }
 

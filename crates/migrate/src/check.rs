@@ -70,7 +70,7 @@ impl Record {
                 continue;
             }
             let addresses = match self.0.get(&service.id) {
-                Some(old) if service.is_assigned() || service.addresses().next().is_none() => old.clone(),
+                Some(old) if service.is_assigned() || !service.has_address() => old.clone(),
                 _ => service.addresses().collect(),
             };
             entries.insert(service.id.clone(), addresses);

@@ -21,6 +21,7 @@ mod bgp;
 mod eip;
 mod eligibility;
 mod endpoints;
+mod endpoints_map;
 mod event;
 mod hash;
 mod hello_key;
@@ -58,6 +59,7 @@ pub use bgp::{BgpConf, BgpPeer, ConfNodes, NodeSession, PeerNodes, SessionError}
 pub use eip::{Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing};
 pub use eligibility::{Choices, ExcludeLabel, Holders, NodeRank, Preference, Served};
 pub use endpoints::{Endpoint, Endpoints, PodAddress, PodKey, SliceTargets};
+pub use endpoints_map::{EndpointsMap, ReplacedEndpoints};
 pub use event::{Event, EventType};
 pub use hash::{SplitMix64, fnv, seeded_fnv};
 pub use hello_key::HelloKey;

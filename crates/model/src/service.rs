@@ -236,6 +236,12 @@ impl Service {
         })
     }
 
+    /// True if the status has an address. External IPs do not count.
+    #[must_use]
+    pub fn has_address(&self) -> bool {
+        self.addresses().next().is_some()
+    }
+
     /// The addresses that speakers announce: those from ironlb or OpenELB. Another load balancer announces its own.
     pub fn vips(&self, settings: &Settings) -> impl Iterator<Item = IpAddr> + '_ {
         let is_served = !self.deleting && settings.serves(self);
@@ -308,7 +314,7 @@ impl Service {
     pub fn has_address_from_ironlb(&self) -> bool {
         // A Service that requires two families and has one is not "assigned".
         let is_served = self.is_assigned() || self.condition(ANNOUNCED).is_some();
-        self.is_load_balancer && is_served && self.addresses().next().is_some()
+        self.is_load_balancer && is_served && self.has_address()
     }
 
     /// True if the controller has reported that other software announces an address of this Service.
@@ -352,7 +358,7 @@ impl Service {
     /// if the Service has no address and no external IP.
     #[must_use]
     pub fn trimmed(mut self) -> Option<Self> {
-        if self.addresses().next().is_none() && self.external_ips.is_empty() {
+        if !self.has_address() && self.external_ips.is_empty() {
             return None;
         }
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BgpConf, BgpPeer, Eip, EipName, Endpoints, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
-    Policy, Reported, Service, ServiceId, Settings, SpeakerReport,
+    BgpConf, BgpPeer, Eip, EipName, EndpointsMap, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
+    Policy, ReplacedEndpoints, Reported, Service, ServiceId, Settings, SpeakerReport,
 };
 
 /// The cluster at one moment, as the watches show it.
@@ -33,8 +33,8 @@ pub struct Snapshot<R = SpeakerReport> {
     pub namespaces: BTreeMap<NamespaceName, Arc<Namespace>>,
     /// Every node.
     pub nodes: BTreeMap<NodeName, Arc<Node>>,
-    /// The endpoints of every Service (speaker only).
-    pub endpoints: BTreeMap<ServiceId, Arc<Endpoints>>,
+    /// The endpoints of Services. A speaker has those of the Services with an address, and the controller has none.
+    pub endpoints: EndpointsMap,
     /// The report of each speaker.
     pub speakers: BTreeMap<NodeName, Arc<R>>,
     /// Every BgpConf.
@@ -107,6 +107,37 @@ impl<R> Snapshot<R> {
             late_openelb: self.late_openelb,
             other_load_balancers: self.other_load_balancers,
         }
+    }
+}
+
+impl<R: Eq> Snapshot<R> {
+    /// The endpoints that were replaced since the `old` snapshot. `None` if the snapshots differ in more than that.
+    #[must_use]
+    #[deny(unused_variables, reason = "a new field must be compared")]
+    pub fn replaced_endpoints<'a>(&'a self, old: &'a Self) -> Option<Vec<ReplacedEndpoints<'a>>> {
+        let Self {
+            settings,
+            services,
+            eips,
+            namespaces,
+            nodes,
+            endpoints,
+            speakers,
+            bgp_confs,
+            bgp_peers,
+            policies,
+            issues,
+            openelb,
+            late_openelb,
+            other_load_balancers,
+        } = self;
+        // Unchanged objects share their allocation, so these comparisons read only keys and pointers.
+        let is_same = (speakers, nodes, eips, services) == (&old.speakers, &old.nodes, &old.eips, &old.services)
+            && (bgp_confs, bgp_peers, policies) == (&old.bgp_confs, &old.bgp_peers, &old.policies)
+            && (settings, namespaces, issues) == (&old.settings, &old.namespaces, &old.issues)
+            && (openelb, late_openelb, other_load_balancers)
+                == (&old.openelb, &old.late_openelb, &old.other_load_balancers);
+        if is_same { endpoints.replaced_since(&old.endpoints) } else { None }
     }
 }
 

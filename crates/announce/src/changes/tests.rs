@@ -1,5 +1,7 @@
 //! Node 0 of three, with weighted routes. The Services `s0` and `s1` may share their address.
 
+use std::sync::Arc;
+
 use ironlb_model::{Endpoint, PodAddress, Port, ServiceId, SliceTargets, Transport};
 use proptest::prelude::*;
 

@@ -85,7 +85,7 @@ fn each_reason_for_no_announcement_is_reported() {
         ("NoPool", |s| s.eips.clear()),
         ("NodeAddress", |s| edit_node(s, 0, |n| n.addresses.push(vip(0)))),
         ("NodeAddress", |s| edit_node(s, 0, |n| n.external_addresses = vec![vip(0)])),
-        ("NoEndpoints", |s| s.endpoints.clear()),
+        ("NoEndpoints", |s| s.endpoints.remove(&ServiceId::new("default", "s0"))),
         ("NoEndpoints", |s| put_endpoints(s, "s0", &[])),
         ("NodeNotSelected", |s| {
             edit_eip(s, |e| e.node_selector = Some(Selector::labels([("rack".into(), "1".into())].into())))
@@ -95,11 +95,7 @@ fn each_reason_for_no_announcement_is_reported() {
         ("NodeMissing", |s| s.nodes.clear()),
         ("NoLocalEndpoint", |s| {
             edit_service(s, "s0", |x| x.traffic_policy = TrafficPolicy::Local);
-            s.endpoints.values_mut().for_each(|e| {
-                let mut moved = e.all().to_vec();
-                moved.iter_mut().for_each(|e| e.node = Some("elsewhere".into()));
-                *e = Arc::new(Endpoints::new(moved));
-            });
+            put_endpoints(s, "s0", &[9]);
         }),
     ];
     for (want, change) in rows {

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use ironlb_api as api;
 use ironlb_model as model;
-use ironlb_model::{EipName, Issue, IssueReason, NamespaceName, NodeName, ObjectRef, ServiceId, SpeakerReport};
+use ironlb_model::{
+    EipName, EndpointsMap, Issue, IssueReason, NamespaceName, NodeName, ObjectRef, ServiceId, SharedMap, SpeakerReport,
+};
 use ironlb_translate as translate;
 use k8s_openapi::api::core::v1::{Namespace, Node, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -235,33 +237,68 @@ type Slices = model::ShortVec<(SliceKey, Arc<translate::Slice>)>;
 
 /// The endpoints of each Service, merged from all its slices.
 ///
-/// A tenant decides how long a merge takes. The thread that sends hellos reads `merged`, so no merge holds that lock.
+/// A tenant decides how long a merge takes. Each snapshot reads `merged`, so no merge holds that lock.
 #[derive(Debug, Default)]
 pub struct EndpointsByService {
     /// Only the watch takes this lock.
     slices: Mutex<BTreeMap<ServiceId, Slices>>,
-    merged: Mutex<BTreeMap<ServiceId, Arc<model::Endpoints>>>,
+    merged: Mutex<Merged>,
 }
 
 impl EndpointsByService {
-    pub(crate) fn merged(&self) -> BTreeMap<ServiceId, Arc<model::Endpoints>> {
-        locked(&self.merged).clone()
+    pub(crate) fn merged(&self) -> EndpointsMap {
+        locked(&self.merged).all.clone()
     }
 
-    /// The endpoints of these Services, which must be sorted.
-    pub(crate) fn merged_of<'a>(
-        &self,
-        services: impl Iterator<Item = &'a ServiceId>,
-    ) -> BTreeMap<ServiceId, Arc<model::Endpoints>> {
-        let merged = locked(&self.merged);
+    /// The endpoints of those of these Services that have an address.
+    pub(crate) fn merged_of(&self, services: &SharedMap<ServiceId, model::Service>) -> EndpointsMap {
+        let mut merged = locked(&self.merged);
+        if merged.services != *services {
+            *merged = Merged::new(std::mem::take(&mut merged.all), services.clone());
+        }
+        // The next comparison then reads only a pointer.
+        merged.services = services.clone();
+        merged.with_address.clone()
+    }
+}
+
+#[derive(Debug, Default)]
+struct Merged {
+    all: EndpointsMap,
+    /// The Services of the last snapshot.
+    services: SharedMap<ServiceId, model::Service>,
+    /// The part of `all` whose Service has an address in `services`. Other endpoints must cause no decision.
+    with_address: EndpointsMap,
+}
+
+impl Merged {
+    fn new(all: EndpointsMap, services: SharedMap<ServiceId, model::Service>) -> Self {
+        let with_address = Self::select(&all, &services);
+        Self { all, services, with_address }
+    }
+
+    fn select(all: &EndpointsMap, services: &SharedMap<ServiceId, model::Service>) -> EndpointsMap {
         // One pass over both replaces a search for each Service.
-        let mut all = merged.iter().peekable();
-        let mut found = Vec::with_capacity(services.size_hint().1.unwrap_or_default());
-        for service in services {
+        let mut all = all.iter().peekable();
+        let mut found = Vec::with_capacity(services.len());
+        for (service, _) in services.iter().filter(|(_, service)| service.has_address()) {
             while all.next_if(|(other, _)| *other < service).is_some() {}
             found.extend(all.next_if(|(other, _)| *other == service).map(|(id, one)| (id.clone(), Arc::clone(one))));
         }
-        BTreeMap::from_iter(found)
+        EndpointsMap::from_iter(found)
+    }
+
+    /// Returns the old endpoints.
+    fn set(&mut self, id: &ServiceId, endpoints: Option<Arc<model::Endpoints>>) -> Option<Arc<model::Endpoints>> {
+        let old = self.all.get(id).cloned();
+        let has_address = self.services.get(id).is_some_and(|service| service.has_address());
+        for map in [Some(&mut self.all), has_address.then_some(&mut self.with_address)].into_iter().flatten() {
+            match &endpoints {
+                Some(endpoints) => map.insert(id.clone(), Arc::clone(endpoints)),
+                None => map.remove(id),
+            }
+        }
+        old
     }
 }
 
@@ -308,17 +345,12 @@ impl Kind for EndpointSlices {
         let services = [before.map(|slice| &slice.service), after.map(|slice| &slice.service)];
         let changed: BTreeSet<&ServiceId> = services.into_iter().flatten().collect();
         for service in changed {
+            if all.get(service).is_some_and(Slices::is_empty) {
+                all.remove(service);
+            }
+            let endpoints = all.get(service).map(merge);
             // The old endpoints are dropped only after the lock is released.
-            let _old = match all.get(service) {
-                Some(slices) if !slices.is_empty() => {
-                    let endpoints = merge(slices);
-                    locked(&view.merged).insert(service.clone(), endpoints)
-                }
-                _ => {
-                    all.remove(service);
-                    locked(&view.merged).remove(service)
-                }
-            };
+            let _old = locked(&view.merged).set(service, endpoints);
         }
     }
 
@@ -327,8 +359,17 @@ impl Kind for EndpointSlices {
         for (key, slice) in objects {
             all.entry(slice.service.clone()).or_default().push((key.clone(), Arc::clone(slice)));
         }
-        let merged = all.iter().map(|(service, slices)| (service.clone(), merge(slices))).collect();
+
+        // Unchanged endpoints keep their allocation, because older snapshots still have it.
+        let old = view.merged();
+        let mut endpoints = Vec::new();
+        for (service, slices) in &all {
+            let new = merge(slices);
+            endpoints.push((service.clone(), old.get(service).filter(|old| **old == new).cloned().unwrap_or(new)));
+        }
         *locked(&view.slices) = all;
-        let _old = std::mem::replace(&mut *locked(&view.merged), merged);
+
+        let mut merged = locked(&view.merged);
+        *merged = Merged::new(EndpointsMap::from_iter(endpoints), merged.services.clone());
     }
 }

@@ -349,10 +349,13 @@ impl<K: Kind> Contents<K> {
         if value.is_none() && !issues.is_empty() {
             self.unreadable.insert(key.clone(), uid);
         }
-        match value {
-            Some(value) => self.objects.insert(key.clone(), value),
-            None => self.objects.remove(&key),
-        };
+        // Each write copies a map that a snapshot shares, even if it changes nothing.
+        if self.objects.get(&key).map(Arc::as_ptr) != value.as_ref().map(Arc::as_ptr) {
+            match value {
+                Some(value) => self.objects.insert(key.clone(), value),
+                None => self.objects.remove(&key),
+            };
+        }
 
         let issues_before =
             if issues.is_empty() { self.issues.remove(&key) } else { self.issues.insert(key.clone(), issues) };

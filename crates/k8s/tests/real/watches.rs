@@ -67,10 +67,10 @@ async fn snapshot_follows_the_cluster() -> Result<()> {
     eventually("both slices", || stores.endpoints.objects().len() == 2).await?;
 
     // A snapshot has the endpoints as soon as the Service has an address.
-    assert!(!stores.snapshot(&settings).context("a snapshot")?.endpoints.contains_key(&id));
+    assert!(stores.snapshot(&settings).context("a snapshot")?.endpoints.get(&id).is_none());
     let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.77"}]}}});
     services.patch_status("watched-before", &PatchParams::default(), &Patch::Merge(status)).await?;
-    eventually("the address", || stores.services.get(&id).is_some_and(|one| one.addresses().next().is_some())).await?;
+    eventually("the address", || stores.services.get(&id).is_some_and(|one| one.has_address())).await?;
     let snapshot = stores.snapshot(&settings).context("a snapshot")?;
     assert_eq!(snapshot.endpoints.get(&id).map(|endpoints| endpoints.all().len()), Some(2));
     assert_eq!(stores.endpoints.objects().len(), 2);

@@ -81,6 +81,16 @@ async fn only_the_cluster_ips_of_a_cluster_ip_service_matter() {
 }
 
 #[test]
+fn event_without_a_change_copies_no_map() {
+    let store: Store<Nodes> = Store::new(Signal::default());
+    store.reset(vec![node("a", true)], ResourceVersion(1));
+    let held = store.shared_objects();
+    store.apply(node("a", true), ResourceVersion(2));
+    store.delete("b".into(), ResourceVersion(3));
+    assert!(std::ptr::eq(&*held, &*store.shared_objects()));
+}
+
+#[test]
 fn unchanged_values_are_shared_before_the_list_is_complete() {
     let store: Store<Nodes> = Store::new(Signal::default());
     store.reset(vec![node("a", true), node("b", true)], ResourceVersion(5));
@@ -276,6 +286,8 @@ mod properties {
         Apply(u8, Option<(u8, Vec<u8>)>),
         Delete(u8),
         Reset(Vec<(u8, (u8, Vec<u8>))>),
+        /// Whether a Service has an address from now on.
+        Address(u8, bool),
     }
 
     fn operation() -> impl Strategy<Value = Operation> {
@@ -283,6 +295,7 @@ mod properties {
         prop_oneof![
             4 => (0..4_u8, prop::option::of(contents())).prop_map(|(slice, to)| Operation::Apply(slice, to)),
             2 => (0..4_u8).prop_map(Operation::Delete),
+            2 => (0..3_u8, any::<bool>()).prop_map(|(service, has)| Operation::Address(service, has)),
             1 => prop::collection::btree_map(0..4_u8, contents(), 0..4)
                 .prop_map(|slices| Operation::Reset(slices.into_iter().collect())),
         ]
@@ -302,7 +315,8 @@ mod properties {
                        "addressType": "IPv4", "endpoints": endpoints}))
     }
 
-    /// After any operations, the endpoints of each Service are exactly those of its slices.
+    /// After any operations, the endpoints of each Service are exactly those of its slices. A snapshot gets those of
+    /// the Services with an address.
     fn follows<K>(operations: &[Operation]) -> bool
     where
         K: Kind<
@@ -313,6 +327,7 @@ mod properties {
             >,
     {
         let store: Store<K> = Store::new(Signal::default());
+        let services: Store<Services> = Store::new(Signal::default());
         let mut reference: BTreeMap<u8, Option<(u8, Vec<u8>)>> = BTreeMap::new();
         operations.iter().all(|operation| {
             match operation {
@@ -323,6 +338,12 @@ mod properties {
                 Operation::Delete(slice) => {
                     store.delete(("d".into(), format!("slice{slice}")), ResourceVersion(1));
                     reference.remove(slice);
+                }
+                Operation::Address(service, has_address) => {
+                    let ingress = if *has_address { json!([{"ip": "192.0.2.1"}]) } else { json!([]) };
+                    let object = json!({"metadata": {"namespace": "d", "name": format!("s{service}")},
+                                        "status": {"loadBalancer": {"ingress": ingress}}});
+                    services.apply(reading(object), ResourceVersion(1));
                 }
                 Operation::Reset(slices) => {
                     let readings = slices.iter().map(|(slice, to)| slice_reading(*slice, Some(to))).collect();
@@ -337,7 +358,10 @@ mod properties {
             let shown: BTreeMap<ServiceId, Vec<u8>> =
                 store.view().merged().iter().map(|(id, endpoints)| (id.clone(), numbers(endpoints))).collect();
             nodes.values_mut().for_each(|numbers| numbers.sort_unstable());
-            shown == nodes
+
+            let (all, in_snapshot) = (store.view().merged(), store.view().merged_of(&services.shared_objects()));
+            let with_address = all.iter().filter(|(id, _)| services.get(id).is_some_and(|one| one.has_address()));
+            shown == nodes && in_snapshot.iter().eq(with_address)
         })
     }
 

@@ -30,9 +30,9 @@ impl Cluster {
         let site = Arc::make_mut(&mut self.site);
         change(site);
         let is_ready = |endpoint: &Endpoint| endpoint.node.as_ref().is_none_or(|node| site.nodes[node].ready);
-        for endpoints in site.endpoints.values_mut() {
+        for (id, endpoints) in site.endpoints.clone().iter() {
             let all = endpoints.all().iter().map(|one| Endpoint { ready: is_ready(one), ..one.clone() });
-            *endpoints = Arc::new(Endpoints::new(all.collect()));
+            site.endpoints.insert(id.clone(), Arc::new(Endpoints::new(all.collect())));
         }
         self.has_changed = false;
         for pid in 0..self.processes.len() {

@@ -1,0 +1,192 @@
+//! The endpoints of many Services, in a map whose copies share all that has not changed.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Endpoints, ServiceId};
+
+/// The usual number of entries in a chunk. Chosen: a change copies one chunk and the list of all chunks, so the square
+/// root of the number of Services is best.
+const CHUNK: usize = 32;
+
+type Entry = (ServiceId, Arc<Endpoints>);
+
+/// The endpoints of each Service, sorted by Service.
+///
+/// Each change of a pod makes a new snapshot, and three threads compare it with the last one. Both snapshots share all
+/// chunks but one, so neither the copy nor the comparison reads the other Services.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct EndpointsMap {
+    /// No chunk is empty.
+    chunks: Vec<Arc<Vec<Entry>>>,
+}
+
+/// A Service whose endpoints were replaced. They may still be equal, because a tenant decides how long that comparison
+/// takes.
+#[derive(Debug, Clone, Copy)]
+pub struct ReplacedEndpoints<'a> {
+    /// The Service.
+    pub id: &'a ServiceId,
+    /// Its endpoints in the older map.
+    pub old: &'a Arc<Endpoints>,
+    /// Its endpoints in the newer map.
+    pub new: &'a Arc<Endpoints>,
+}
+
+impl EndpointsMap {
+    /// `None` for a Service without an EndpointSlice.
+    #[must_use]
+    pub fn get(&self, id: &ServiceId) -> Option<&Arc<Endpoints>> {
+        let chunk = self.chunks.get(self.chunk_for(id))?;
+        Some(&chunk[search(chunk, id).ok()?].1)
+    }
+
+    /// All entries, sorted by Service.
+    pub fn iter(&self) -> impl Iterator<Item = (&ServiceId, &Arc<Endpoints>)> {
+        self.chunks.iter().flat_map(|chunk| chunk.iter()).map(|(id, endpoints)| (id, endpoints))
+    }
+
+    /// Adds or replaces the endpoints of a Service.
+    pub fn insert(&mut self, id: ServiceId, endpoints: Arc<Endpoints>) {
+        let number = self.chunk_for(&id);
+        let Some(chunk) = self.chunks.get_mut(number).map(Arc::make_mut) else {
+            return self.chunks.push(Arc::new(vec![(id, endpoints)]));
+        };
+
+        match search(chunk, &id) {
+            Ok(index) => chunk[index].1 = endpoints,
+            Err(index) => chunk.insert(index, (id, endpoints)),
+        }
+        if chunk.len() >= 2 * CHUNK {
+            let second_half = chunk.split_off(CHUNK);
+            self.chunks.insert(number + 1, Arc::new(second_half));
+        }
+    }
+
+    /// Does nothing if the Service has no entry.
+    pub fn remove(&mut self, id: &ServiceId) {
+        let number = self.chunk_for(id);
+        let Some(chunk) = self.chunks.get_mut(number).map(Arc::make_mut) else { return };
+        chunk.retain(|(other, _)| other != id);
+        if chunk.is_empty() {
+            self.chunks.remove(number);
+        }
+    }
+
+    /// `None` unless both maps have the same Services.
+    pub(crate) fn replaced_since<'a>(&'a self, older: &'a Self) -> Option<Vec<ReplacedEndpoints<'a>>> {
+        let mut replaced = Vec::new();
+        let mut old_entries = older.not_shared_with(self);
+        for (id, new) in self.not_shared_with(older) {
+            let (_, old) = old_entries.next().filter(|(old_id, _)| old_id == id)?;
+            if !Arc::ptr_eq(old, new) {
+                replaced.push(ReplacedEndpoints { id, old, new });
+            }
+        }
+        old_entries.next().is_none().then_some(replaced)
+    }
+
+    /// The entries of the chunks that the other map does not have at the same position.
+    fn not_shared_with<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Entry> {
+        let chunks = self.chunks.iter().enumerate();
+        chunks
+            .filter(|(number, own)| other.chunks.get(*number).is_none_or(|chunk| !Arc::ptr_eq(chunk, own)))
+            .flat_map(|(_, chunk)| chunk.iter())
+    }
+
+    /// The last chunk that begins at or before this Service, or else 0.
+    fn chunk_for(&self, id: &ServiceId) -> usize {
+        self.chunks.partition_point(|chunk| chunk.first().is_some_and(|(first, _)| first <= id)).saturating_sub(1)
+    }
+}
+
+fn search(chunk: &[Entry], id: &ServiceId) -> Result<usize, usize> {
+    chunk.binary_search_by(|(other, _)| other.cmp(id))
+}
+
+/// Equal maps can have different chunks.
+impl PartialEq for EndpointsMap {
+    fn eq(&self, other: &Self) -> bool {
+        self.not_shared_with(other).eq(other.not_shared_with(self))
+    }
+}
+
+impl Eq for EndpointsMap {}
+
+/// Takes each Service at most once, in any order.
+impl FromIterator<Entry> for EndpointsMap {
+    fn from_iter<I: IntoIterator<Item = Entry>>(entries: I) -> Self {
+        let mut entries = Vec::from_iter(entries);
+        entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+
+        let count = entries.len().div_ceil(CHUNK);
+        let mut entries = entries.into_iter();
+        Self { chunks: (0..count).map(|_| Arc::new(entries.by_ref().take(CHUNK).collect())).collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{Endpoint, IpFamily, PodKey};
+
+    fn entry(service: u16, pod: u8) -> Entry {
+        let pod = PodKey::of(&pod.to_string());
+        let endpoint =
+            Endpoint { node: None, pod, family: IpFamily::V4, ready: true, serving: true, terminating: false };
+        (ServiceId::new("default", &format!("s{service:04}")), Arc::new(Endpoints::new(vec![endpoint])))
+    }
+
+    proptest! {
+        /// Each step sets or removes a range of Services, so that chunks split and become empty.
+        #[test]
+        fn behaves_like_an_ordinary_map(
+            steps in prop::collection::vec((0..150_u16, 1..100_u16, prop::option::weighted(0.7, 0..2_u8)), 0..12),
+        ) {
+            let (mut map, mut reference) = (EndpointsMap::default(), BTreeMap::new());
+            for (first, count, pod) in steps {
+                let (old_map, old_reference) = (map.clone(), reference.clone());
+                let entries: Vec<Entry> = (first..first + count).map(|n| entry(n, pod.unwrap_or_default())).collect();
+                for (id, endpoints) in &entries {
+                    if pod.is_some() {
+                        map.insert(id.clone(), Arc::clone(endpoints));
+                        reference.insert(id.clone(), Arc::clone(endpoints));
+                    } else {
+                        map.remove(id);
+                        reference.remove(id);
+                    }
+                    prop_assert_eq!(map.get(id), reference.get(id));
+                }
+                prop_assert!(map.iter().eq(&reference) && old_map.iter().eq(&old_reference));
+                prop_assert!(reference.iter().all(|(id, endpoints)| map.get(id) == Some(endpoints)));
+
+                let set: Vec<_> = entries.iter().map(|(id, _)| id).filter(|id| reference.contains_key(id)).collect();
+                let expected = reference.keys().eq(old_reference.keys()).then_some(set);
+                let with_other_chunks: EndpointsMap = reference.clone().into_iter().rev().collect();
+                for new in [&map, &with_other_chunks] {
+                    prop_assert_eq!(*new == old_map, reference == old_reference);
+                    let found = new.replaced_since(&old_map).map(|all| all.iter().map(|one| one.id).collect());
+                    prop_assert_eq!(&found, &expected);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn comparison_after_a_change_reads_one_chunk() {
+        let collected: EndpointsMap = (0..1000).map(|service| entry(service, 0)).collect();
+        let mut inserted = EndpointsMap::default();
+        collected.iter().for_each(|(id, endpoints)| inserted.insert(id.clone(), Arc::clone(endpoints)));
+
+        for old in [collected, inserted] {
+            let (mut new, (id, endpoints)) = (old.clone(), entry(500, 1));
+            new.insert(id, endpoints);
+            assert_eq!(new.not_shared_with(&old).count(), CHUNK);
+        }
+    }
+}
