@@ -1,29 +1,34 @@
 //! The snapshot that a speaker keeps on its node. The next speaker uses it if the API server does not answer.
 //!
 //! ```text
-//! "ironlb snapshot\n" | format, version of ironlb | contents, time | checksum of all before, 8 bytes, little endian
+//! "ironlb snapshot\n" | format, version of ironlb | contents, time | new endpoints, time | new endpoints, time | ...
 //! ```
 //!
-//! The content is `postcard`, which has no names of fields. So only the version that wrote a file can read it. That is
+//! Each record ends with its checksum: 8 bytes, little endian. New endpoints are appended, because pods change all day.
+//!
+//! A record is `postcard`, which has no names of fields. So only the version that wrote a file can read it. That is
 //! enough: the file is for a restart without the API server, and no upgrade happens without one.
+
+mod file;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 
 use ironlb_announce::Snapshot;
-use ironlb_model::{Password, Settings, Timestamp, fnv, seeded_fnv};
+use ironlb_model::{Endpoints, Password, ServiceId, Settings, Timestamp, fnv, seeded_fnv};
 use ironlb_telemetry::fields;
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
+pub(crate) use self::file::SnapshotFile;
 use crate::state_directory::{SNAPSHOT, StateDirectory};
 
 const MAGIC: &[u8] = b"ironlb snapshot\n";
 
 /// Grows when the header changes.
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
 
 /// Why a file is not used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -40,6 +45,8 @@ struct Header<'a> {
     format: u32,
     version: &'a str,
 }
+
+type NewEndpoints = Vec<(ServiceId, Arc<Endpoints>)>;
 
 /// A snapshot, and what else a speaker needs without the API server.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -101,33 +108,57 @@ impl KeptSnapshot {
         self.passwords.get(&(secret.to_owned(), key.to_owned())).map(|password| password.as_str().into())
     }
 
-    pub(crate) fn write(&self, version: &str, now: Timestamp, out: &mut impl Write) -> io::Result<()> {
+    /// `None` if the snapshots differ in more than that.
+    fn new_endpoints_since(&self, old: &Self) -> Option<NewEndpoints> {
+        let Self { objects, passwords, last_contact } = self;
+        if (passwords, last_contact) != (&old.passwords, &old.last_contact) {
+            return None;
+        }
+        let replaced = objects.replaced_endpoints(&old.objects)?;
+        Some(replaced.into_iter().map(|one| (one.id.clone(), Arc::clone(one.new))).collect())
+    }
+
+    fn write(&self, version: &str, now: Timestamp, out: &mut impl Write) -> io::Result<()> {
         out.write_all(MAGIC)?;
-        let content = (Header { format: FORMAT, version }, self, now);
-        let summing = Summing { out: &mut *out, sum: fnv(MAGIC.iter().copied()) };
-        let sum = postcard::serialize_with_flavor(&content, summing).map_err(io::Error::other)?;
-        out.write_all(&sum.to_le_bytes())
+        write_record(&Header { format: FORMAT, version }, out)?;
+        write_record(&(self, now), out)
     }
 
     /// No bytes cause a panic.
-    pub(crate) fn read(version: &str, bytes: &[u8]) -> Result<Self, Unusable> {
-        let (body, sum) = bytes.split_last_chunk::<8>().ok_or(Unusable::Damaged)?;
-        let rest = body.strip_prefix(MAGIC).ok_or(Unusable::Damaged)?;
-        if fnv(body.iter().copied()) != u64::from_le_bytes(*sum) {
-            return Err(Unusable::Damaged);
-        }
-
-        let (header, contents) = postcard::take_from_bytes::<Header<'_>>(rest).map_err(|_| Unusable::Damaged)?;
+    fn read(version: &str, bytes: &[u8]) -> Result<Self, Unusable> {
+        let mut rest = bytes.strip_prefix(MAGIC).ok_or(Unusable::Damaged)?;
+        let header: Header<'_> = take_record(&mut rest).ok_or(Unusable::Damaged)?;
         if header.format != FORMAT || header.version != version {
             return Err(Unusable::OtherVersion(header.version.to_owned()));
         }
 
-        match postcard::take_from_bytes::<(Self, Timestamp)>(contents) {
-            // The speaker may have lost the API server at any time after the write.
-            Ok(((kept, written_at), [])) => Ok(Self { last_contact: kept.last_contact.or(Some(written_at)), ..kept }),
-            _ => Err(Unusable::Damaged),
+        let (mut kept, mut written_at): (Self, Timestamp) = take_record(&mut rest).ok_or(Unusable::Damaged)?;
+        // A speaker can be killed while it appends. The earlier records are then a complete, older snapshot.
+        while let Some((new, appended_at)) = take_record::<(NewEndpoints, Timestamp)>(&mut rest) {
+            for (id, endpoints) in new {
+                Arc::make_mut(&mut kept.objects).endpoints.insert(id, endpoints);
+            }
+            written_at = appended_at;
         }
+
+        // The speaker may have lost the API server at any time after the write.
+        Ok(Self { last_contact: kept.last_contact.or(Some(written_at)), ..kept })
     }
+}
+
+fn write_record(content: &impl Serialize, out: &mut impl Write) -> io::Result<()> {
+    let summing = Summing { out: &mut *out, sum: fnv([]) };
+    let sum = postcard::serialize_with_flavor(content, summing).map_err(io::Error::other)?;
+    out.write_all(&sum.to_le_bytes())
+}
+
+/// Removes the first record from `bytes`. `None` if it is missing, incomplete or damaged.
+fn take_record<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Option<T> {
+    let (content, rest) = postcard::take_from_bytes(bytes).ok()?;
+    let encoded = &bytes[..bytes.len() - rest.len()];
+    let (sum, rest) = rest.split_first_chunk::<8>()?;
+    *bytes = rest;
+    (fnv(encoded.iter().copied()) == u64::from_le_bytes(*sum)).then_some(content)
 }
 
 /// The checksum detects damage. An attacker who can write the file already has the permissions of this process.

@@ -19,7 +19,7 @@ use tracing::{info, warn};
 
 use crate::args::Args;
 use crate::bgp::BgpSessions;
-use crate::kept_snapshot::KeptSnapshot;
+use crate::kept_snapshot::{KeptSnapshot, SnapshotFile};
 use crate::kube_proxy::KubeProxy;
 use crate::metrics::SpeakerMetrics;
 use crate::rules::{NodeRules, RuleSettings};
@@ -124,7 +124,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
             writer,
             stores: Arc::clone(&stores),
             state: state.clone(),
-            commit,
+            snapshot_file: Arc::new(SnapshotFile::new(commit).into()),
         }),
         lease,
         node,

@@ -96,18 +96,19 @@ impl StateDirectory {
         }
     }
 
-    /// Readers see the old or the new file, never a part.
+    /// Readers see the old or the new file, never a part. Returns the new file, open at its end.
     pub(crate) fn write(
         &self,
         name: &str,
         content: impl FnOnce(&mut BufWriter<fs::File>) -> io::Result<()>,
-    ) -> io::Result<()> {
+    ) -> io::Result<fs::File> {
         let aside = self.file(&format!("{name}.new"));
         let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&aside)?;
         let mut file = BufWriter::new(file);
         content(&mut file)?;
-        file.into_inner().map_err(io::IntoInnerError::into_error)?;
-        fs::rename(&aside, self.file(name))
+        let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
+        fs::rename(&aside, self.file(name))?;
+        Ok(file)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ironlb_host::{Backoff, clock};
@@ -14,7 +14,7 @@ use ironlb_telemetry::fields;
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
-use crate::kept_snapshot::KeptSnapshot;
+use crate::kept_snapshot::{KeptSnapshot, SnapshotFile};
 use crate::state_directory::{CLAIMS, KEYS, SNAPSHOT, StateDirectory};
 use crate::status::{SpeakerFacts, summary_status};
 
@@ -156,8 +156,7 @@ pub(crate) struct Places {
     pub(crate) writer: Writer,
     pub(crate) stores: Arc<Stores>,
     pub(crate) state: Option<StateDirectory>,
-    /// Only a speaker of the same commit reads the kept snapshot.
-    pub(crate) commit: &'static str,
+    pub(crate) snapshot_file: Arc<Mutex<SnapshotFile>>,
 }
 
 #[derive(Debug)]
@@ -245,26 +244,29 @@ impl Places {
                 check_outcome(writer.apply_summary(node, &status).await)?;
                 Ok(Some(OwnStatus::Summary(status.into())))
             }
-            Content::Claims(claims) => {
-                self.write_file(CLAIMS, move |file| file.write_all(claims.encode().as_bytes())).await
-            }
-            Content::Keys(keys) => {
-                self.write_file(KEYS, move |file| file.write_all(HelloKey::text_of(&keys).as_bytes())).await
-            }
+            Content::Claims(claims) => self.write_text(CLAIMS, move || claims.encode()).await,
+            Content::Keys(keys) => self.write_text(KEYS, move || HelloKey::text_of(&keys)).await,
             Content::Snapshot(kept) => {
-                let version = crate::version(self.commit);
-                self.write_file(SNAPSHOT, move |file| kept.write(&version, clock::now(), file)).await
+                let file = Arc::clone(&self.snapshot_file);
+                self.write_file(SNAPSHOT, move |state| {
+                    file.lock().unwrap_or_else(PoisonError::into_inner).save(state, kept, clock::now())
+                })
+                .await
             }
         }
     }
 
+    async fn write_text(&self, name: &'static str, text: impl FnOnce() -> String + Send + 'static) -> Written {
+        self.write_file(name, move |state| state.write(name, |file| file.write_all(text().as_bytes())).map(drop)).await
+    }
+
     async fn write_file(
         &self,
-        name: &'static str,
-        content: impl FnOnce(&mut io::BufWriter<std::fs::File>) -> io::Result<()> + Send + 'static,
+        name: &str,
+        write: impl FnOnce(&StateDirectory) -> io::Result<()> + Send + 'static,
     ) -> Written {
         let Some(state) = self.state.clone() else { return Ok(None) };
-        let written = tokio::task::spawn_blocking(move || state.write(name, content)).await;
+        let written = tokio::task::spawn_blocking(move || write(&state)).await;
         if let Err(error) = written.map_err(io::Error::other).flatten() {
             return Err(Failure::Refused(format!("file {name}: {error}")));
         }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::testing::{peering, site};
+use crate::testing::{TempDir, peering, site};
 
 const VERSION: &str = "1.2.3 abc";
 const WRITTEN_AT: Timestamp = Timestamp::from_millis(9000);
@@ -97,7 +97,7 @@ proptest! {
         prop_assert_eq!(KeptSnapshot::read(VERSION, &bytes), Err(Unusable::Damaged));
     }
 
-    /// Damage that the checksum does not show, as a fault of our own would make it.
+    /// A record is decoded before its checksum is known.
     #[test]
     fn no_bytes_make_it_panic(
         edits in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..8),
@@ -105,8 +105,7 @@ proptest! {
         keep in any::<prop::sample::Index>(),
     ) {
         let mut bytes = bytes(&kept(2, 2, 7), VERSION);
-        bytes.truncate(bytes.len() - 8);
-        let header = MAGIC.len() + 12;
+        let header = MAGIC.len() + 20;
         for (place, value) in edits {
             let place = header + place.index(bytes.len() - header);
             bytes[place] = value;
@@ -115,14 +114,93 @@ proptest! {
             bytes.truncate(header + keep.index(bytes.len() - header));
             bytes.extend(tail);
         }
-        let sum = fnv(bytes.iter().copied()).to_le_bytes();
-        bytes.extend(sum);
         let _ = KeptSnapshot::read(VERSION, &bytes);
     }
 
     #[test]
     fn foreign_bytes_are_damage(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         prop_assert_eq!(KeptSnapshot::read(VERSION, &bytes), Err(Unusable::Damaged));
+    }
+}
+
+/// A speaker with 100 Services and its state directory.
+struct Saver {
+    directory: StateDirectory,
+    file: SnapshotFile,
+    kept: KeptSnapshot,
+    now: Timestamp,
+}
+
+impl Saver {
+    fn new(temp: &TempDir) -> Self {
+        Self {
+            directory: StateDirectory::open_on(temp.path(), "boot").unwrap(),
+            file: SnapshotFile::new("abc"),
+            kept: KeptSnapshot { last_contact: None, ..kept(3, 100, 7) },
+            now: WRITTEN_AT,
+        }
+    }
+
+    /// Saves other pods of one Service, checks what the next speaker reads, and returns the file.
+    fn save_pods(&mut self, number: u32) -> Vec<u8> {
+        site::put_endpoints(Arc::make_mut(&mut self.kept.objects), &format!("s{}", number % 100), &[number % 3]);
+        self.now = self.now + std::time::Duration::from_secs(5);
+        self.file.save(&self.directory, Arc::new(self.kept.clone()), self.now).unwrap();
+
+        let read = KeptSnapshot::load(&self.directory, "abc").unwrap();
+        assert_eq!(read, KeptSnapshot { last_contact: self.kept.last_contact.or(Some(self.now)), ..self.kept.clone() });
+        self.directory.read(SNAPSHOT).unwrap().unwrap()
+    }
+}
+
+#[test]
+fn new_pods_are_appended_and_the_file_stays_small() {
+    let temp = TempDir::new();
+    let mut saver = Saver::new(&temp);
+    let files: Vec<Vec<u8>> = (0..400).map(|number| saver.save_pods(number)).collect();
+    let rewrites = files.windows(2).filter(|pair| !pair[1].starts_with(&pair[0])).count();
+    assert!((1..10).contains(&rewrites), "{rewrites}");
+    assert!(files.iter().all(|file| file.len() < files[0].len() * 4 / 3));
+}
+
+#[test]
+fn other_changes_of_the_snapshot_or_of_its_file_are_not_lost() {
+    let changes: [fn(&mut Saver); 7] = [
+        |saver| site::edit_node(Arc::make_mut(&mut saver.kept.objects), 1, |node| node.cordoned = true),
+        |saver| Arc::make_mut(&mut saver.kept.objects).endpoints.remove(&ServiceId::new("default", "s99")),
+        |saver| saver.kept.passwords.clear(),
+        |saver| saver.kept.last_contact = Some(WRITTEN_AT),
+        |saver| saver.directory.remove(SNAPSHOT).unwrap(),
+        |saver| std::fs::write(saver.directory.file(SNAPSHOT), "short").unwrap(),
+        // Another speaker of this node writes a file of the same length.
+        |saver| {
+            let same = saver.directory.read(SNAPSHOT).unwrap().unwrap();
+            saver.directory.write(SNAPSHOT, |file| file.write_all(&same)).unwrap();
+        },
+    ];
+    for change in changes {
+        let temp = TempDir::new();
+        let mut saver = Saver::new(&temp);
+        saver.save_pods(0);
+        change(&mut saver);
+        saver.save_pods(1);
+    }
+}
+
+#[test]
+fn incomplete_or_damaged_endpoints_leave_the_snapshot_before_them() {
+    let temp = TempDir::new();
+    let mut saver = Saver::new(&temp);
+    let [_, before, after, last] = [0, 1, 2, 3].map(|number| saver.save_pods(number));
+    assert!(after.starts_with(&before) && last.starts_with(&after));
+
+    let version = crate::version("abc");
+    let expected = KeptSnapshot::read(&version, &before);
+    for place in before.len()..after.len() {
+        let mut damaged = last.clone();
+        damaged[place] ^= 1;
+        assert_eq!(KeptSnapshot::read(&version, &damaged), expected);
+        assert_eq!(KeptSnapshot::read(&version, &after[..place]), expected);
     }
 }
 

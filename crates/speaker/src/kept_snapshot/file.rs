@@ -1,0 +1,68 @@
+//! Writes the kept snapshot: only the new endpoints if nothing else has changed, or else the whole file.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Seek};
+use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
+
+use ironlb_model::Timestamp;
+
+use super::{KeptSnapshot, write_record};
+use crate::state_directory::{SNAPSHOT, StateDirectory};
+
+/// The file is replaced after it has grown by this much. Chosen: little, because `/run` is in memory. Each appended
+/// byte then costs four more bytes later.
+const MAX_GROWTH_PERCENT: u64 = 25;
+
+#[derive(Debug)]
+pub(crate) struct SnapshotFile {
+    version: String,
+    /// `None` before the first write, and after a failed one.
+    saved: Option<Saved>,
+}
+
+#[derive(Debug)]
+struct Saved {
+    content: Arc<KeptSnapshot>,
+    /// Stays open, so that nothing is appended to the file of another speaker of this node.
+    file: File,
+    /// The length in bytes without appended records.
+    first_length: u64,
+}
+
+impl SnapshotFile {
+    /// Only a speaker of the same commit reads the file.
+    pub(crate) fn new(commit: &str) -> Self {
+        Self { version: crate::version(commit), saved: None }
+    }
+
+    /// Fails if the directory is missing, full or read-only. The file then still has an older snapshot.
+    pub(crate) fn save(
+        &mut self,
+        directory: &StateDirectory,
+        content: Arc<KeptSnapshot>,
+        now: Timestamp,
+    ) -> io::Result<()> {
+        if let Some(saved) = self.saved.take()
+            && let Some(new) = content.new_endpoints_since(&saved.content)
+            && saved.can_append(directory).unwrap_or(false)
+        {
+            let mut out = BufWriter::new(saved.file);
+            write_record(&(new, now), &mut out)?;
+            self.saved = Some(Saved { content, file: out.into_inner()?, first_length: saved.first_length });
+        } else {
+            let mut file = directory.write(SNAPSHOT, |file| content.write(&self.version, now, file))?;
+            self.saved = Some(Saved { content, first_length: file.stream_position()?, file });
+        }
+        Ok(())
+    }
+}
+
+impl Saved {
+    /// True if the file is below its limit, and no other process has replaced or truncated it.
+    fn can_append(&self, directory: &StateDirectory) -> io::Result<bool> {
+        let found = fs::metadata(directory.file(SNAPSHOT))?;
+        let is_own = found.ino() == self.file.metadata()?.ino() && found.len() == (&self.file).stream_position()?;
+        Ok(is_own && found.len() < self.first_length * (100 + MAX_GROWTH_PERCENT) / 100)
+    }
+}
