@@ -10,16 +10,16 @@ use ironlb_model::{Endpoints, IpFamily, NodeName, PodKey, ReplacedEndpoints, Ser
 use crate::Snapshot;
 use crate::rules::has_pod_failover;
 
-/// True if [`step`](crate::step()) on this node may have another result for the new snapshot.
+/// True if [`step`](crate::step()) on this node may have another result than for the `old` snapshot.
 #[must_use]
-pub fn changes_decision(old: &Snapshot, new: &Snapshot, node: &NodeName) -> bool {
-    let Some(changed) = changed_endpoints(old, new) else { return true };
+pub fn changes_decision(old: &Snapshot, snapshot: &Snapshot, node: &NodeName) -> bool {
+    let Some(changed) = changed_endpoints(old, snapshot) else { return true };
 
     // With `Local`, the weight of a route counts the pods on this node, and a pod of two Services once.
     let mut with_other_pods = BTreeSet::new();
     for Change { service, old, new } in changed.iter().filter(|one| one.service.traffic_policy == TrafficPolicy::Local)
     {
-        for vip in service.addresses() {
+        for vip in service.addresses().filter(|vip| may_have_weight(*vip, snapshot)) {
             let [old, new] =
                 [old, new].map(|all| all.usable_pods(node, IpFamily::of(vip)).collect::<BTreeSet<PodKey>>());
             if old.len() != new.len() {
@@ -30,7 +30,7 @@ pub fn changes_decision(old: &Snapshot, new: &Snapshot, node: &NodeName) -> bool
             }
         }
     }
-    is_any_shared(with_other_pods, new)
+    is_any_shared(with_other_pods, snapshot)
 }
 
 /// True if [`RuleInputs::plan`](crate::RuleInputs::plan) or the nodes that get pings may differ for the new snapshot.
@@ -64,6 +64,12 @@ fn changed_endpoints<'a>(old: &'a Snapshot, new: &'a Snapshot) -> Option<Vec<Cha
         changed.push(Change { service: services.get(id)?, old, new });
     }
     Some(changed)
+}
+
+/// True also for a vip outside all Eips, because it keeps settings that the snapshot may not show.
+fn may_have_weight(vip: IpAddr, snapshot: &Snapshot) -> bool {
+    let mut eips = snapshot.eips.values().filter(|eip| eip.spans(vip)).peekable();
+    eips.peek().is_none() || eips.any(|eip| eip.routes.weighted)
 }
 
 fn is_any_shared(vips: BTreeSet<IpAddr>, snapshot: &Snapshot) -> bool {

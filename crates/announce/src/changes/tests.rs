@@ -88,27 +88,45 @@ fn only_the_nodes_with_usable_pods_and_the_weights_cause_a_decision() {
     assert!(changes_decision(&old, &new, &node_name(0)) && changes_rules(&old, &new));
 }
 
-type Case = ([bool; 2], bool, [Vec<Pod>; 2], Vec<Pod>);
+#[test]
+fn pods_of_a_shared_local_address_cause_a_decision_only_if_it_may_have_a_weight() {
+    let weighted = node0([true; 2], true, [&[(0, 0, Ready)]; 2]).site;
+    let (mut plain, mut without_eip) = (weighted.clone(), weighted.clone());
+    edit_eip(&mut plain, |eip| eip.routes.weighted = false);
+    without_eip.eips.clear();
+
+    let found = [weighted, plain, without_eip].map(|old| {
+        let mut new = old.clone();
+        put_pods(&mut new, "s0", &[(1, 0, Ready)]);
+        changes_decision(&old, &new, &node_name(0))
+    });
+    assert_eq!(found, [true, false, true]);
+}
+
+type Case = ([bool; 2], [bool; 2], [Vec<Pod>; 2], Vec<Pod>);
 
 /// The new pods of `s0` are often close to the old ones.
 fn any_case() -> impl Strategy<Value = Case> {
     let state = || prop::sample::select(vec![Ready, Ready, Starting, Terminating]);
     let pods = move || prop::collection::vec((0..3_usize, 0..3_u32, state()), 0..4);
-    (any::<([bool; 2], bool)>(), [pods(), pods()], pods(), 0..4_usize).prop_map(
-        |((local, shared), old, added, kept)| {
+    (any::<([bool; 2], [bool; 2])>(), [pods(), pods()], pods(), 0..4_usize).prop_map(
+        |((local, address), old, added, kept)| {
             let new = old[0].iter().copied().take(kept).chain(added).collect();
-            (local, shared, old, new)
+            (local, address, old, new)
         },
     )
 }
 
 fn check(
-    (is_local, is_shared, [s0, s1], new_pods): Case,
+    (is_local, [is_shared, is_weighted], [s0, s1], new_pods): Case,
     changes_decision: fn(&Snapshot, &Snapshot, &NodeName) -> bool,
     changes_rules: fn(&Snapshot, &Snapshot) -> bool,
 ) -> Result<(), TestCaseError> {
-    let old = node0(is_local, is_shared, [&s0, &s1]);
+    let mut old = node0(is_local, is_shared, [&s0, &s1]);
     let mut new = node0(is_local, is_shared, [&s0, &s1]);
+    for node in [&mut old, &mut new] {
+        edit_eip(&mut node.site, |eip| eip.routes.weighted = is_weighted);
+    }
     put_pods(&mut new.site, "s0", &new_pods);
 
     let is_same_step = old.step() == new.step();
