@@ -16,7 +16,7 @@ const SERVICES: usize = 1000;
 const CHANGES: u8 = 60;
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Each with its limit in milliseconds. A replaced pod still exceeds its limit (`docs/performance.md`).
+/// Each with its limit in milliseconds.
 const ROWS: [(Change, &str, f64); 3] = [
     (Change::InternalPod, "a pod of a ClusterIP Service", 1.0),
     (Change::ReplacedPod, "a replaced pod", 2.0),

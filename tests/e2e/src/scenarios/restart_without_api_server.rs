@@ -18,7 +18,7 @@ pub const SCENARIO: Scenario = Scenario {
 
 /// Waits until the speakers of these nodes have stored all changes of Services so far.
 pub(super) async fn snapshots_are_kept(ns: &TestNamespace<'_>, nodes: &[&Node]) -> Result<()> {
-    // A speaker stores its whole snapshot after each change. So the name of this Service shows that the rest is stored
+    // A speaker stores its whole snapshot for a new Service. So the name of this Service shows that the rest is stored
     // too. Speakers store only Services with an address. Without the opt-in, ironlb does not announce this one.
     let mark = ns.prefixed("kept");
     ns.kubectl(&["create", "service", "loadbalancer", &mark, "--tcp=80"]).await?;
