@@ -43,7 +43,7 @@ pub struct Snapshot<R = SpeakerReport> {
     pub bgp_peers: BTreeMap<String, Arc<BgpPeer>>,
     /// The valid policy files, by the name of the ConfigMap.
     pub policies: BTreeMap<String, Arc<Policy>>,
-    /// Mistakes in the objects, sorted.
+    /// Mistakes in the objects, sorted. Speakers leave out those of watched objects.
     #[serde(skip)]
     pub issues: Vec<Issue>,
     /// Parts of OpenELB that ironlb waits for, such as "Deployment openelb-system/openelb-controller". While there are

@@ -132,14 +132,10 @@ impl<K: Kind> Store<K> {
     }
 
     fn trim(&self, mut reading: Reading<K>) -> Reading<K> {
-        if self.is_trimmed
-            && let Some(value) = reading.value
-        {
-            reading.value = K::trimmed(value);
-            if reading.value.is_none() {
-                // The controller reports the mistakes in this object.
-                reading.issues.clear();
-            }
+        if self.is_trimmed {
+            reading.value = reading.value.and_then(K::trimmed);
+            // Only the controller reports mistakes. Each snapshot copies them, and a tenant decides their number.
+            reading.issues.clear();
         }
         reading
     }

@@ -149,6 +149,7 @@ async fn speakers_store_a_service_only_while_it_has_an_address() {
     store.apply(service(&["192.0.2.1"]), ResourceVersion(2));
     assert!(is_raised(&signal).await);
     assert_eq!(store.objects().values().flat_map(|service| service.addresses()).count(), 1);
+    assert_eq!(store.issues(), [], "each snapshot would copy them");
 
     store.apply(service(&[]), ResourceVersion(3));
     assert!(is_raised(&signal).await && store.objects().is_empty());
