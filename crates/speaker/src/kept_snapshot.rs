@@ -147,8 +147,10 @@ impl KeptSnapshot {
 }
 
 fn write_record(content: &impl Serialize, out: &mut impl Write) -> io::Result<()> {
-    let summing = Summing { out: &mut *out, sum: fnv([]) };
-    let sum = postcard::serialize_with_flavor(content, summing).map_err(io::Error::other)?;
+    let mut failure = None;
+    let summing = Summing { out: &mut *out, sum: fnv([]), failure: &mut failure };
+    let sum = postcard::serialize_with_flavor(content, summing)
+        .map_err(|error| failure.unwrap_or_else(|| io::Error::other(error)))?;
     out.write_all(&sum.to_le_bytes())
 }
 
@@ -165,6 +167,8 @@ fn take_record<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Option<T> {
 struct Summing<'w, W> {
     out: &'w mut W,
     sum: u64,
+    /// The errors of `postcard` cannot contain a cause.
+    failure: &'w mut Option<io::Error>,
 }
 
 /// Byte by byte, because most values have one or two bytes, and musl's `memcpy` is slow for those.
@@ -173,7 +177,10 @@ impl<W: Write> Flavor for Summing<'_, W> {
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
         self.sum = seeded_fnv(self.sum ^ fnv([]), [byte]);
-        self.out.write_all(&[byte]).map_err(|_| postcard::Error::SerializeBufferFull)
+        self.out.write_all(&[byte]).map_err(|error| {
+            *self.failure = Some(error);
+            postcard::Error::SerializeBufferFull
+        })
     }
 
     fn finalize(self) -> postcard::Result<u64> {

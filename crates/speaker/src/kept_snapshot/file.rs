@@ -1,7 +1,7 @@
 //! Writes the kept snapshot: only the new endpoints if nothing else has changed, or else the whole file.
 
-use std::fs::{self, File};
-use std::io::{self, BufWriter, Seek};
+use std::fs::{self, File, Metadata};
+use std::io::{self, BufWriter};
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use ironlb_model::Timestamp;
 use super::{KeptSnapshot, write_record};
 use crate::state_directory::{SNAPSHOT, StateDirectory};
 
-/// The file is replaced after it has grown by this much. Chosen: little, because `/run` is in memory. Each appended
-/// byte then costs four more bytes later.
+/// The file gets no further record after it has grown by this much. Chosen: little, because `/run` is in memory. Each
+/// appended byte then costs four more bytes later.
 const MAX_GROWTH_PERCENT: u64 = 25;
 
 #[derive(Debug)]
@@ -26,6 +26,8 @@ struct Saved {
     content: Arc<KeptSnapshot>,
     /// Stays open, so that nothing is appended to the file of another speaker of this node.
     file: File,
+    /// As the last write left it.
+    metadata: Metadata,
     /// The length in bytes without appended records.
     first_length: u64,
 }
@@ -49,20 +51,23 @@ impl SnapshotFile {
         {
             let mut out = BufWriter::new(saved.file);
             write_record(&(new, now), &mut out)?;
-            self.saved = Some(Saved { content, file: out.into_inner()?, first_length: saved.first_length });
+            let file = out.into_inner()?;
+            self.saved = Some(Saved { content, metadata: file.metadata()?, file, first_length: saved.first_length });
         } else {
-            let mut file = directory.write(SNAPSHOT, |file| content.write(&self.version, now, file))?;
-            self.saved = Some(Saved { content, first_length: file.stream_position()?, file });
+            let file = directory.write(SNAPSHOT, |file| content.write(&self.version, now, file))?;
+            let metadata = file.metadata()?;
+            self.saved = Some(Saved { content, first_length: metadata.len(), metadata, file });
         }
         Ok(())
     }
 }
 
 impl Saved {
-    /// True if the file is below its limit, and no other process has replaced or truncated it.
+    /// True if the file is below its limit, and no other process has replaced or changed it.
     fn can_append(&self, directory: &StateDirectory) -> io::Result<bool> {
         let found = fs::metadata(directory.file(SNAPSHOT))?;
-        let is_own = found.ino() == self.file.metadata()?.ino() && found.len() == (&self.file).stream_position()?;
+        let own = &self.metadata;
+        let is_own = (found.ino(), found.len(), found.modified()?) == (own.ino(), own.len(), own.modified()?);
         Ok(is_own && found.len() < self.first_length * (100 + MAX_GROWTH_PERCENT) / 100)
     }
 }

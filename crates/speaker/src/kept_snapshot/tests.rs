@@ -165,13 +165,19 @@ fn new_pods_are_appended_and_the_file_stays_small() {
 
 #[test]
 fn other_changes_of_the_snapshot_or_of_its_file_are_not_lost() {
-    let changes: [fn(&mut Saver); 7] = [
+    let changes: [fn(&mut Saver); 8] = [
         |saver| site::edit_node(Arc::make_mut(&mut saver.kept.objects), 1, |node| node.cordoned = true),
         |saver| Arc::make_mut(&mut saver.kept.objects).endpoints.remove(&ServiceId::new("default", "s99")),
         |saver| saver.kept.passwords.clear(),
         |saver| saver.kept.last_contact = Some(WRITTEN_AT),
         |saver| saver.directory.remove(SNAPSHOT).unwrap(),
         |saver| std::fs::write(saver.directory.file(SNAPSHOT), "short").unwrap(),
+        // Other bytes of the same length. The test sets the time, because the clock for files is coarse.
+        |saver| {
+            let mut file = std::fs::File::options().write(true).open(saver.directory.file(SNAPSHOT)).unwrap();
+            file.write_all(b"other").unwrap();
+            file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        },
         // Another speaker of this node writes a file of the same length.
         |saver| {
             let same = saver.directory.read(SNAPSHOT).unwrap().unwrap();
@@ -202,6 +208,12 @@ fn incomplete_or_damaged_endpoints_leave_the_snapshot_before_them() {
         assert_eq!(KeptSnapshot::read(&version, &damaged), expected);
         assert_eq!(KeptSnapshot::read(&version, &after[..place]), expected);
     }
+}
+
+#[test]
+fn failed_write_returns_the_error_of_the_file() {
+    let error = kept(1, 1, 1).write(VERSION, WRITTEN_AT, &mut &mut [0; 100][..]).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::WriteZero);
 }
 
 #[test]
