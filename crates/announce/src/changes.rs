@@ -10,7 +10,7 @@ use ironlb_model::{Endpoints, IpFamily, NodeName, PodKey, ReplacedEndpoints, Ser
 use crate::Snapshot;
 use crate::rules::has_pod_failover;
 
-/// True if [`step`](crate::step()) on this node may have another result than for the `old` snapshot.
+/// True if [`step`](crate::step()) on this node may give different results for the two snapshots.
 #[must_use]
 pub fn changes_decision(old: &Snapshot, snapshot: &Snapshot, node: &NodeName) -> bool {
     let Some(changed) = changed_endpoints(old, snapshot) else { return true };

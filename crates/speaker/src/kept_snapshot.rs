@@ -108,7 +108,7 @@ impl KeptSnapshot {
         self.passwords.get(&(secret.to_owned(), key.to_owned())).map(|password| password.as_str().into())
     }
 
-    /// `None` if the snapshots differ in more than that.
+    /// `None` if the snapshots differ in more than replaced endpoints.
     fn new_endpoints_since(&self, old: &Self) -> Option<NewEndpoints> {
         let Self { objects, passwords, last_contact } = self;
         if (passwords, last_contact) != (&old.passwords, &old.last_contact) {

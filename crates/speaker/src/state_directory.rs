@@ -14,6 +14,7 @@
 //! | `hand-over.sock` | the active speaker's socket for requests to hand over |
 //!
 //! A new file is written under another name and then renamed, so a reader sees the old or the new file, never a part.
+//! Only `snapshot` also gets appended records, and its reader ignores an incomplete one.
 //! Files are not synced to disk, because they are only valid until the next boot. Only their owner can read them,
 //! because they hold keys and passwords.
 

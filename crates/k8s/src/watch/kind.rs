@@ -250,7 +250,7 @@ impl EndpointsByService {
         locked(&self.merged).all.clone()
     }
 
-    /// The endpoints of those of these Services that have an address.
+    /// The endpoints of each Service in `services` that has an address.
     pub(crate) fn merged_of(&self, services: &SharedMap<ServiceId, model::Service>) -> EndpointsMap {
         let mut merged = locked(&self.merged);
         if merged.services != *services {

@@ -10,8 +10,7 @@ use ironlb_model::Timestamp;
 use super::{KeptSnapshot, write_record};
 use crate::state_directory::{SNAPSHOT, StateDirectory};
 
-/// The file gets no further record after it has grown by this much. Chosen: little, because `/run` is in memory. Each
-/// appended byte then costs four more bytes later.
+/// After the file has grown by this much, the next write replaces it. Chosen: small, because `/run` is in memory.
 const MAX_GROWTH_PERCENT: u64 = 25;
 
 #[derive(Debug)]
