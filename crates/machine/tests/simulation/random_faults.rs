@@ -295,13 +295,16 @@ pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
     })
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 8 * config().cases, ..config() })]
-
-    #[test]
-    fn random_faults_do_not_break_the_promise(seed: u64) {
-        random_faults(seed, Bug::None).map_err(TestCaseError::fail)?;
+/// `IRONLB_HISTORY=SEED` replays only the history with this seed, which the last line of a failure shows.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "a test has no arguments")]
+fn random_faults_do_not_break_the_promise() {
+    if let Ok(seed) = std::env::var("IRONLB_HISTORY") {
+        return random_faults(seed.parse().unwrap(), Bug::None).unwrap_or_else(|log| panic!("{log}"));
     }
+    proptest!(ProptestConfig { cases: 8 * config().cases, ..config() }, |(seed: u64)| {
+        random_faults(seed, Bug::None).map_err(TestCaseError::fail)?;
+    });
 }
 
 /// A restart changes no route. A drained node first withdraws the routes that other nodes have, and leaves the others
