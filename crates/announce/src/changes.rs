@@ -15,10 +15,15 @@ use crate::rules::has_pod_failover;
 pub fn changes_decision(old: &Snapshot, snapshot: &Snapshot, node: &NodeName) -> bool {
     let Some(changed) = changed_endpoints(old, snapshot) else { return true };
 
-    // With `Local`, the weight of a route counts the pods on this node, and a pod of two Services once.
     let mut with_other_pods = BTreeSet::new();
     for Change { service, old, new } in changed.iter().filter(|one| one.service.traffic_policy == TrafficPolicy::Local)
     {
+        // A terminating pod matters to its own node, and to the nodes that wait for kube-proxy while it serves.
+        if (old.any_on(node) || new.any_on(node)) && !old.is_replaced_like(new) {
+            return true;
+        }
+
+        // The weight of a route counts the pods on this node, and a pod of two Services once.
         for vip in service.addresses().filter(|vip| may_have_weight(*vip, snapshot)) {
             let [old, new] =
                 [old, new].map(|all| all.usable_pods(node, IpFamily::of(vip)).collect::<BTreeSet<PodKey>>());

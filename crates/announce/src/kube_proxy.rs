@@ -95,21 +95,19 @@ enum OtherNodes {
 }
 
 /// In Layer 2, the last owner answers until this node claims the vip. With BGP, a node serves if it has a session, and a
-/// ready pod of each `Local` Service that has one on this node.
+/// serving pod of each `Local` Service that has one on this node.
 fn other_nodes(vip: &Vip<'_>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
     let Some((eip, own)) = vip.eip.as_deref().filter(|eip| eip.in_bgp()).zip(candidates.own) else {
         return if view.answered_by_others.contains(&vip.address) { OtherNodes::Serve } else { OtherNodes::None };
     };
 
     let family = IpFamily::of(vip.address);
-    let local = vip.holders.served.iter().filter(|(service, _)| service.traffic_policy == TrafficPolicy::Local);
-    let on_this_node = local.filter_map(|(_, endpoints)| *endpoints).filter(|all| all.usable_on(&view.node, family));
-
     let mut found = OtherNodes::None;
     for (n, other) in candidates.nodes.iter().enumerate().filter(|(n, _)| *n != own) {
-        let has_pods = on_this_node.clone().all(|all| all.usable_on(other.name, family));
+        let has_pods = vip.holders.can_stand_in(other.name, &view.node);
         if has_pods && other.has_routes(eip, family) && eip.selects(other.node) {
-            if !candidates.is_better(own, n) {
+            // Even a cordoned node keeps its route for a terminating pod.
+            if !candidates.is_better(own, n) || vip.holders.is_replaced_on(other.name) {
                 return OtherNodes::Serve;
             }
             found = OtherNodes::Leave;

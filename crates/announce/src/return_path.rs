@@ -273,6 +273,7 @@ mod tests {
             weight: None,
             others: BTreeSet::new(),
             has_better_node: false,
+            is_pod_replaced: false,
             withdraw_at: None,
         };
         let (own, vips) = (Err(crate::WithholdCause::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());

@@ -75,7 +75,8 @@ fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory
 fn remember_routes(announcements: &Announcements, memory: &mut Memory) {
     let routes = &announcements.bgp.vips;
     memory.advertised = routes.keys().copied().collect();
-    memory.leaving = routes.iter().filter_map(|(vip, route)| Some((*vip, route.withdraw_at?))).collect();
+    let ending = routes.iter().filter_map(|(vip, route)| Some((*vip, route.withdraw_at?)));
+    (memory.kept_for_pods, memory.leaving) = ending.partition(|(vip, _)| routes[vip].is_pod_replaced);
 }
 
 /// Records since when nodes are NotReady or without network, and forgets nodes that no longer exist.

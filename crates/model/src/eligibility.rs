@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::{DrainCause, Endpoints, IpFamily, Node, NodeIndex, NodeSet, Port, Service, TrafficPolicy};
+use crate::{DrainCause, Endpoints, IpFamily, Node, NodeIndex, NodeName, NodeSet, Port, Service, TrafficPolicy};
 
 /// A Service and its endpoints.
 pub type Served<'a> = (&'a Service, Option<&'a Endpoints>);
@@ -69,6 +69,22 @@ impl<'a> Holders<'a> {
     #[must_use]
     pub fn may_need_different_nodes(&self) -> bool {
         self.served.len() > 1 && self.any_local()
+    }
+
+    fn local_endpoints(&self) -> impl Iterator<Item = &'a Endpoints> {
+        self.served.iter().filter(|served| is_local(served)).filter_map(|(_, endpoints)| *endpoints)
+    }
+
+    /// True if [`Endpoints::is_replaced_on`] holds for one of the `Local` Services.
+    #[must_use]
+    pub fn is_replaced_on(&self, node: &NodeName) -> bool {
+        self.local_endpoints().any(|all| all.is_replaced_on(node, self.family))
+    }
+
+    /// True if `node` has a serving pod of each `Local` Service that has a usable one on `other`.
+    #[must_use]
+    pub fn can_stand_in(&self, node: &NodeName, other: &NodeName) -> bool {
+        self.local_endpoints().all(|all| !all.usable_on(other, self.family) || all.serves_on(node, self.family))
     }
 
     /// The nodes that the endpoints allow to announce the vip. `None` if no Service has a usable endpoint.

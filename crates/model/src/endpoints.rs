@@ -90,6 +90,8 @@ pub struct Endpoints {
     ready: ShortVec<IpFamily>,
     /// For each family and node, the index of one usable endpoint. Sorted by family, then node.
     usable: ShortVec<usize>,
+    /// The same for the nodes of [`Endpoints::is_replaced_on`].
+    replaced: Box<[usize]>,
     /// Sorted.
     targets: ShortVec<Arc<SliceTargets>>,
 }
@@ -106,8 +108,9 @@ impl Endpoints {
             .into_iter()
             .filter(|family| endpoints.iter().any(|endpoint| endpoint.ready && endpoint.family == *family))
             .collect();
-        let mut all = Self { endpoints, ready, usable: ShortVec::new(), targets: ShortVec::new() };
-        all.usable = all.index_usable();
+        let mut all = Self { endpoints, ready, ..Self::default() };
+        all.usable = ShortVec::from_slice(&all.index(|endpoint| all.is_usable(endpoint)));
+        all.replaced = all.index(|endpoint| all.is_replaced(endpoint)).into();
         all
     }
 
@@ -124,14 +127,17 @@ impl Endpoints {
         &self.targets
     }
 
-    /// Computes `usable` from `endpoints` and `ready`.
-    fn index_usable(&self) -> ShortVec<usize> {
-        let endpoints = &self.endpoints;
-        let mut usable: Vec<usize> = (0..endpoints.len()).filter(|n| self.is_usable(&endpoints[*n])).collect();
+    /// For each family and node, the index of one endpoint that passes the test.
+    fn index(&self, test: impl Fn(&Endpoint) -> bool) -> Vec<usize> {
+        let mut indexes: Vec<usize> = (0..self.endpoints.len()).filter(|n| test(&self.endpoints[*n])).collect();
         // The sort is stable, so each family stays sorted by node.
-        usable.sort_by_key(|n| endpoints[*n].family);
-        usable.dedup_by_key(|n| (endpoints[*n].family, &endpoints[*n].node));
-        ShortVec::from_slice(&usable)
+        indexes.sort_by_key(|n| self.endpoints[*n].family);
+        indexes.dedup_by_key(|n| self.place(*n));
+        indexes
+    }
+
+    fn place(&self, index: usize) -> (IpFamily, Option<&NodeName>) {
+        (self.endpoints[index].family, self.endpoints[index].node.as_ref())
     }
 
     /// Every endpoint, sorted by node.
@@ -144,6 +150,12 @@ impl Endpoints {
     /// still serve can.
     fn is_usable(&self, endpoint: &Endpoint) -> bool {
         endpoint.ready || (!self.ready.contains(&endpoint.family) && endpoint.serving && endpoint.terminating)
+    }
+
+    fn is_replaced(&self, endpoint: &Endpoint) -> bool {
+        endpoint.serving
+            && endpoint.terminating
+            && endpoint.node.as_ref().is_some_and(|node| !self.usable_on(node, endpoint.family))
     }
 
     /// The part of `usable` for this family.
@@ -182,14 +194,34 @@ impl Endpoints {
         self.usable_indexes(family).binary_search_by(|n| self.endpoints[*n].node.as_ref().cmp(&Some(node))).is_ok()
     }
 
+    /// True if a terminating pod on this node still serves, and all ready pods are on other nodes.
+    ///
+    /// With `Local`, kube-proxy on this node then uses the terminating pod (KEP-1669).
+    #[must_use]
+    pub fn is_replaced_on(&self, node: &NodeName, family: IpFamily) -> bool {
+        self.replaced.binary_search_by_key(&(family, Some(node)), |n| self.place(*n)).is_ok()
+    }
+
+    /// True if a pod on this node is ready, or terminates and still serves.
+    #[must_use]
+    pub fn serves_on(&self, node: &NodeName, family: IpFamily) -> bool {
+        self.usable_on(node, family) || self.is_replaced_on(node, family)
+    }
+
     /// True if both have usable endpoints on the same nodes, and ready ones in the same families.
     #[must_use]
     pub fn is_usable_like(&self, other: &Self) -> bool {
-        self.ready == other.ready && self.usable_places().eq(other.usable_places())
+        self.ready == other.ready && self.places(&self.usable).eq(other.places(&other.usable))
     }
 
-    fn usable_places(&self) -> impl Iterator<Item = (IpFamily, &Option<NodeName>)> {
-        self.usable.iter().map(|n| (self.endpoints[*n].family, &self.endpoints[*n].node))
+    /// True if [`Endpoints::is_replaced_on`] is the same for both on each node.
+    #[must_use]
+    pub fn is_replaced_like(&self, other: &Self) -> bool {
+        self.places(&self.replaced).eq(other.places(&other.replaced))
+    }
+
+    fn places(&self, indexes: &[usize]) -> impl Iterator<Item = (IpFamily, Option<&NodeName>)> {
+        indexes.iter().map(|n| self.place(*n))
     }
 
     /// The nodes with an endpoint in any state, each once. This reads all endpoints.

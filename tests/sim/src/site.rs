@@ -247,6 +247,15 @@ pub fn put_endpoints(site: &mut Snapshot, name: &str, nodes: &[u32]) {
     site.endpoints.insert(ServiceId::new("default", name), Arc::new(endpoints(nodes)));
 }
 
+/// Gives the Service ready pods on some nodes, and on others terminating pods that still serve.
+pub fn put_rollout(site: &mut Snapshot, id: &str, ready: &[u32], terminating: &[u32]) {
+    let mut all = endpoints(ready).all().to_vec();
+    for node in terminating {
+        all.push(Endpoint { ready: false, terminating: true, ..endpoint(all.len(), *node) });
+    }
+    site.endpoints.insert(ServiceId::parse(id).unwrap(), Arc::new(Endpoints::new(all)));
+}
+
 pub fn edit_service(site: &mut Snapshot, name: &str, change: impl FnOnce(&mut Service)) {
     change(Arc::make_mut(site.services.get_mut(&ServiceId::new("default", name)).unwrap()));
 }

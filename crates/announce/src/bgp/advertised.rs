@@ -12,6 +12,7 @@ use super::routers::Routers;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
 use crate::judge::{Judge, Judgment};
+use crate::kube_proxy::LONGEST_WAIT;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
 use crate::{LocalView, Memory, Snapshot, WithholdCause};
@@ -36,6 +37,9 @@ pub struct VipRoute {
     /// True if this node cannot reach the endpoints on other nodes. Routers then use its route only if they have no
     /// other.
     pub is_last_resort: bool,
+    /// True if the route only lasts while a terminating pod serves. Routers use it until the node of the new pod
+    /// advertises the vip.
+    pub is_pod_replaced: bool,
     /// Until this time, this node advertises the vip with GRACEFUL_SHUTDOWN. Then it withdraws the vip.
     pub withdraw_at: Option<Timestamp>,
 }
@@ -168,11 +172,8 @@ impl<'a> Inputs<'a> {
         EipFacts { has_session, served_by: routers.served_by(eip, family, view, candidates), better_with_session }
     }
 
-    /// Fails if this node cannot advertise the vip, or must wait before it does.
+    /// Fails if this node has no session for the vip, or must wait before it advertises the vip.
     fn check_ready(&self, vip: &Vip<'_>, judgment: &Judgment<'_>, facts: &EipFacts) -> Result<(), WithholdCause> {
-        if let Some(cause) = judgment.why_withheld() {
-            return Err(cause);
-        }
         if !facts.has_session {
             return Err(WithholdCause::NoBgpPeer { eip: judgment.eip.name.clone() });
         }
@@ -187,15 +188,24 @@ impl<'a> Inputs<'a> {
 
     /// The error is the reason why this node does not advertise the vip.
     fn route_for(&self, vip: &Vip<'_>, judgment: Judgment<'_>, facts: &EipFacts) -> Result<VipRoute, WithholdCause> {
+        let kept_until = match judgment.why_withheld() {
+            None => None,
+            Some(cause @ WithholdCause::NoLocalEndpoint { .. }) => {
+                Some(self.end_of_kept_route(vip, &judgment.nodes).ok_or(cause)?)
+            }
+            Some(cause) => return Err(cause),
+        };
         self.check_ready(vip, &judgment, facts)?;
         let Self { view, candidates, .. } = *self;
         let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
         let Judgment { eip, nodes, .. } = judgment;
 
         // A route that this node leaves to better nodes stays until its graceful shutdown has ended.
-        let mut withdraw_at = None;
+        let mut withdraw_at = kept_until;
         let is_drained = !candidates.not_drained.contains(own);
-        if let Some(reason) = self.why_left_to_others(own, &nodes, &facts.served_by) {
+        if kept_until.is_none()
+            && let Some(reason) = self.why_left_to_others(own, &nodes, &facts.served_by)
+        {
             withdraw_at = self.end_of_graceful_shutdown(vip.address);
             if withdraw_at.is_none() {
                 return Err(reason);
@@ -211,8 +221,23 @@ impl<'a> Inputs<'a> {
             has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
             is_drained,
             is_last_resort: candidates.faults.lowers_preference(vip),
+            is_pod_replaced: kept_until.is_some(),
             withdraw_at,
         })
+    }
+
+    /// Until when this node keeps its route for a terminating pod, because `successors` may still wait for kube-proxy.
+    fn end_of_kept_route(&self, vip: &Vip<'_>, successors: &NodeSet) -> Option<Timestamp> {
+        let own = &self.view.node;
+        if !vip.holders.is_replaced_on(own) || !self.memory.advertised.contains(&vip.address) {
+            return None;
+        }
+        // On a shared vip, the pod of one Service must not attract the clients of another to this node.
+        if !successors.iter().all(|n| vip.holders.can_stand_in(own, self.candidates.nodes[n].name)) {
+            return None;
+        }
+        let end = self.memory.kept_for_pods.get(&vip.address).copied().unwrap_or(self.now + LONGEST_WAIT);
+        (end > self.now).then_some(end)
     }
 
     /// `None` if the time has passed. A vip that was not advertised before needs no graceful shutdown.
@@ -294,5 +319,6 @@ fn weight(view: &LocalView, vip: &Vip<'_>) -> u32 {
     let endpoints = vip.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
     let pods: BTreeSet<PodKey> =
         endpoints.flat_map(|all| all.usable_pods(&view.node, IpFamily::of(vip.address))).collect();
-    pods.len().try_into().unwrap_or(u32::MAX)
+    // A replaced pod is not counted, and routers may ignore a route with the weight 0, or all weights.
+    pods.len().max(1).try_into().unwrap_or(u32::MAX)
 }

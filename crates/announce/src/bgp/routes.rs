@@ -32,9 +32,13 @@ struct Lowering {
 
 impl Lowering {
     /// A drained node still serves, so it comes before a node that cannot reach the endpoints.
-    fn of(route: &VipRoute) -> Option<Self> {
+    fn of(route: &VipRoute, next_hop: NextHop) -> Option<Self> {
+        if route.is_pod_replaced && next_hop != NextHop::Own {
+            // This path leads to a ready pod.
+            return None;
+        }
         // RFC 8326 section 3: a low local preference; "The RECOMMENDED value is 0."
-        if route.is_last_resort {
+        if route.is_last_resort || route.is_pod_replaced {
             Some(Self { local_pref: 0, prepend: 2 * DRAINED_PREPEND })
         } else if route.withdraw_at.is_some() {
             Some(Self { local_pref: 0, prepend: if route.is_drained { DRAINED_PREPEND } else { 0 } })
@@ -98,7 +102,7 @@ impl<'a> Export<'a> {
 
     /// The attributes before the policy.
     fn get_or_build_shared(&mut self, vip: &VipRoute, next_hop: NextHop, weight: Option<u32>) -> Arc<RouteAttributes> {
-        let lowering = Lowering::of(vip);
+        let lowering = Lowering::of(vip, next_hop);
         let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), lowering, weight, next_hop));
         Arc::clone(shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, lowering, weight, next_hop))))
     }

@@ -19,6 +19,7 @@ use crate::{Announcements, Established, ProxyAnswer, step};
 
 mod boot;
 mod racks;
+mod rollout;
 mod sharing;
 mod take_over;
 mod with_layer2;
