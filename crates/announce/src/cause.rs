@@ -58,7 +58,7 @@ pub enum WithholdCause {
     /// The policy is `Local` and no endpoint on this node can take a connection.
     NoLocalEndpoint { service: ServiceId },
     /// The policy is `Local`, and kube-proxy on this node has not said yet that it serves the Service.
-    KubeProxyNotReady { service: ServiceId },
+    KubeProxyNotReady,
     /// The network of this node does not work, and another node can announce the vip.
     NetworkUnavailable,
     /// This node, or each node with an endpoint, has lost the carrier of its cluster interface, and another node can
@@ -83,6 +83,8 @@ pub enum WithholdCause {
     /// The vip is announced from a node without an endpoint of `service`. `others` are the first Services of its
     /// namespace that are served.
     SharedElsewhere { service: ServiceId, others: Vec<ServiceId> },
+    /// This node answers for the vip, and has no serving pod of this `Local` Service.
+    OwnerWithoutPod { service: ServiceId, has_pods_elsewhere: bool },
 }
 
 impl WithholdCause {
@@ -108,6 +110,14 @@ impl WithholdCause {
         )
     }
 
+    /// The Service that an announced vip does not serve. `None` if the cause applies to the whole vip.
+    pub(crate) fn unserved_service(&self) -> Option<&ServiceId> {
+        match self {
+            Self::SharedElsewhere { service, .. } | Self::OwnerWithoutPod { service, .. } => Some(service),
+            _ => None,
+        }
+    }
+
     /// The row of this case in the table of reasons.
     #[must_use]
     pub fn reason(&self) -> Reason {
@@ -124,7 +134,7 @@ impl WithholdCause {
             Self::OthersPreferred | Self::NodeBooting | Self::OwnedElsewhere { .. } | Self::ElectedElsewhere { .. } => {
                 Reason::OtherNodePreferred
             }
-            Self::NoEndpoints { .. } => Reason::NoEndpoints,
+            Self::NoEndpoints { .. } | Self::OwnerWithoutPod { has_pods_elsewhere: false, .. } => Reason::NoEndpoints,
             Self::SpeakerNotReady | Self::NodeMissing => Reason::SpeakerNotReady,
             Self::ExcludedByLabel | Self::NodeNotSelected { .. } => Reason::NodeNotSelected,
             Self::InterfaceMissing { .. }
@@ -132,8 +142,10 @@ impl WithholdCause {
             | Self::CannotReach { .. }
             | Self::NoSubnet => Reason::InterfaceNotFound,
             Self::InterfaceDown { .. } | Self::NoCarrier => Reason::InterfaceDown,
-            Self::NoLocalEndpoint { .. } | Self::SharedElsewhere { .. } => Reason::NoLocalEndpoint,
-            Self::KubeProxyNotReady { .. } => Reason::NotYetAnnounced,
+            Self::NoLocalEndpoint { .. } | Self::SharedElsewhere { .. } | Self::OwnerWithoutPod { .. } => {
+                Reason::NoLocalEndpoint
+            }
+            Self::KubeProxyNotReady => Reason::NotYetAnnounced,
             Self::NetworkUnavailable => Reason::NodeNotReady,
             Self::NotOnSubnet => Reason::NodeNotOnSubnet,
             Self::Draining { .. } => Reason::NodeDrained,
@@ -238,7 +250,7 @@ impl fmt::Display for WithholdCause {
             Self::NoLocalEndpoint { .. } => {
                 f.write_str("externalTrafficPolicy is Local, and no endpoint on this node can accept connections")
             }
-            Self::KubeProxyNotReady { .. } => f.write_str(
+            Self::KubeProxyNotReady => f.write_str(
                 "waiting for kube-proxy on this node to serve the Service before announcing the address; this takes up \
                  to 2 s, or a minute while another node serves the address",
             ),
@@ -288,6 +300,13 @@ impl fmt::Display for WithholdCause {
                 "not announced for Service {service}: Service {older} was assigned the address first, and both use \
                  port {}",
                 port.number
+            ),
+            Self::OwnerWithoutPod { has_pods_elsewhere: false, .. } => {
+                f.write_str("no endpoint of this Service can accept connections; check that the pods are ready")
+            }
+            Self::OwnerWithoutPod { .. } => f.write_str(
+                "externalTrafficPolicy is Local, and the node that still answers for the address has no serving pod of \
+                 this Service; if this persists, check the speaker and kube-proxy on the nodes with its pods",
             ),
             Self::SharedElsewhere { others, .. } => {
                 let names: Vec<String> = others.iter().map(|other| format!("Service {other}")).collect();
@@ -349,7 +368,7 @@ mod tests {
             CannotReach { target: [0; 4].into() },
             NoSubnet,
             NoLocalEndpoint { service: id() },
-            KubeProxyNotReady { service: id() },
+            KubeProxyNotReady,
             NetworkUnavailable,
             NoCarrier,
             NotOnSubnet,
@@ -361,6 +380,7 @@ mod tests {
             SeveralAnswer { hosts: Vec::new() },
             PortClash { service: id(), older: id(), port: Port { transport: Transport::Tcp, number: 80 } },
             SharedElsewhere { service: id(), others: Vec::new() },
+            OwnerWithoutPod { service: id(), has_pods_elsewhere: true },
         ];
         for (position, cause) in all.iter().enumerate() {
             assert_eq!(WithheldVip::is_of_bgp(cause.reason().name()), position < OF_BGP, "{cause:?}");

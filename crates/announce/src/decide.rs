@@ -72,6 +72,11 @@ pub(crate) fn decide_on(
     to_report.extend(layer2.clashes.iter().cloned());
     to_report.extend(unsent);
     to_report.extend(bgp_causes_to_report(&bgp, &layer2, &candidates, view));
+    for vip in memory.long_waits_for_kube_proxy(now) {
+        if layer2.owned.contains_key(&vip) || bgp.withheld.get(&vip) == Some(&WithholdCause::KubeProxyNotReady) {
+            to_report.push((vip, WithholdCause::KubeProxyNotReady));
+        }
+    }
 
     // Layer 2 alone decides whether a vip with both protocols is withheld.
     let mut withheld = std::mem::take(&mut layer2.withheld);

@@ -26,7 +26,7 @@ use crate::{LocalView, Memory, ProxyAnswer, ProxyProbe, Snapshot};
 pub(crate) const KUBE_PROXY_WAIT: Duration = Duration::from_secs(2);
 
 /// The limit while kube-proxy says "not yet" and another node serves the vip. Chosen: a sync takes tens of seconds in a
-/// large cluster, and kube-proxy also answers 503 if it only considers itself unhealthy.
+/// large cluster. A node keeps its route for a terminating pod just as long.
 pub(crate) const LONGEST_WAIT: Duration = Duration::from_mins(1);
 
 /// Updates `memory.proxied`, and returns the probes to kube-proxy for the vips that wait.
@@ -57,11 +57,12 @@ pub(crate) fn update_waits(
             None => served.0.traffic_policy == TrafficPolicy::Cluster,
         };
 
-        for address in vip.holders.served.iter().filter_map(|served| health_check_address(node, *served, vip.address)) {
+        for served in &vip.holders.served {
+            let Some(address) = health_check_address(node, *served, vip.address) else { continue };
             let mut state = state_of(address);
             if let Proxied::WaitsSince(since) = state {
                 let probe = ProxyProbe { address, since };
-                let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, &candidates, view)) {
+                let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, *served, &candidates, view)) {
                     (Some(ProxyAnswer::Serves), _) => Duration::ZERO,
                     (Some(ProxyAnswer::NotYet), OtherNodes::Serve) => LONGEST_WAIT,
                     // The other Services of the vip would have no route during the wait.
@@ -94,14 +95,17 @@ enum OtherNodes {
     Serve,
 }
 
-/// In Layer 2, the last owner answers until this node claims the vip. With BGP, a node serves if it has a session, and a
-/// serving pod of each `Local` Service that has one on this node.
-fn other_nodes(vip: &Vip<'_>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
+/// In Layer 2, the last owner answers until this node claims the vip, and serves while its pod does. With BGP, a node
+/// serves if it has a session, and a serving pod of each `Local` Service that has one on this node.
+fn other_nodes(vip: &Vip<'_>, (_, endpoints): Served<'_>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
+    let family = IpFamily::of(vip.address);
     let Some((eip, own)) = vip.eip.as_deref().filter(|eip| eip.in_bgp()).zip(candidates.own) else {
-        return if view.answered_by_others.contains(&vip.address) { OtherNodes::Serve } else { OtherNodes::None };
+        return match (view.answered_by_others.get(&vip.address), endpoints) {
+            (Some(owner), Some(all)) if all.serves_on(owner, family) => OtherNodes::Serve,
+            _ => OtherNodes::None,
+        };
     };
 
-    let family = IpFamily::of(vip.address);
     let mut found = OtherNodes::None;
     for (n, other) in candidates.nodes.iter().enumerate().filter(|(n, _)| *n != own) {
         let has_pods = vip.holders.can_stand_in(other.name, &view.node);
@@ -146,6 +150,16 @@ impl Memory {
     /// The vips for which [`Memory::waits_for_kube_proxy`] is true. A shared vip may appear several times.
     pub fn waiting_for_kube_proxy(&self) -> impl Iterator<Item = IpAddr> {
         self.proxied.iter().filter(|(_, state)| **state != Proxied::Served).map(|((vip, _), _)| *vip)
+    }
+
+    /// The vips that have waited for longer than usual. Only these waits are reported, so that an ordinary rollout
+    /// causes no further write.
+    pub(crate) fn long_waits_for_kube_proxy(&self, now: Timestamp) -> BTreeSet<IpAddr> {
+        let long = self
+            .proxied
+            .iter()
+            .filter(|(_, state)| matches!(state, Proxied::WaitsSince(since) if now.since(*since) >= KUBE_PROXY_WAIT));
+        long.map(|((vip, _), _)| *vip).collect()
     }
 
     /// The next time at which a wait reaches one of its limits.

@@ -10,7 +10,7 @@ use crate::candidates::Candidates;
 use crate::elect::{VipCandidates, elect, rank};
 use crate::judge::Judge;
 use crate::reporter::reports_for;
-use crate::serving::unserved;
+use crate::serving::{unserved, without_pod_on};
 use crate::vips::Vip;
 use crate::{LocalView, Memory, Snapshot, WithholdCause, health};
 
@@ -204,6 +204,12 @@ impl<'a> Round<'a> {
                 let clash = WithholdCause::PortClash { service: service.id.clone(), older: older.id.clone(), port };
                 self.decision.clashes.push((vip.address, clash));
             }
+        }
+
+        // An owner answers until the winner has claimed the vip.
+        if is_elected || (winner.is_some() && self.memory.answering.contains_key(&vip.address)) {
+            let causes = without_pod_on(&self.view.node, vip, is_elected);
+            self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));
         }
 
         if is_elected && let (Some(interface), Some(eip)) = (interface, &vip.eip) {

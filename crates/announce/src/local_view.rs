@@ -30,8 +30,11 @@ pub struct ProxyProbe {
 /// What kube-proxy has answered to a [`ProxyProbe`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProxyAnswer {
-    /// Status 503.
+    /// Status 503, without an endpoint on this node.
     NotYet,
+    /// Status 503, although kube-proxy has an endpoint on this node. It may serve, for example if only its rules for the
+    /// other family fail.
+    Unhealthy,
     /// Status 200.
     Serves,
 }
@@ -83,8 +86,8 @@ pub struct LocalView {
     pub looping: BTreeSet<Prefix>,
     /// The last answer of kube-proxy on this node to each probe.
     pub proxy_answers: BTreeMap<ProxyProbe, ProxyAnswer>,
-    /// Of the vips that wait for kube-proxy: those that another node owns or offers in Layer 2.
-    pub answered_by_others: BTreeSet<IpAddr>,
+    /// Of the vips that wait for kube-proxy: those that another node owns or offers in Layer 2, with that node.
+    pub answered_by_others: BTreeMap<IpAddr, NodeName>,
     pub exclude_label: ExcludeLabel,
 }
 
@@ -115,7 +118,7 @@ impl LocalView {
             reconnecting: BTreeSet::new(),
             looping: BTreeSet::new(),
             proxy_answers: BTreeMap::new(),
-            answered_by_others: BTreeSet::new(),
+            answered_by_others: BTreeMap::new(),
             exclude_label: ExcludeLabel::default(),
         }
     }

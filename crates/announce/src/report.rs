@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_model::{
-    BgpReport, Interface, InterfaceName, Interfaces, MacAddr, NamespaceName, SpeakerReport, WithheldVip,
+    BgpReport, Interface, InterfaceName, Interfaces, MacAddr, NamespaceName, Reason, SpeakerReport, WithheldVip,
 };
 
 use crate::interface::{has_ipvs, other_addresses, report_entry, reportable_interfaces};
@@ -45,8 +45,7 @@ pub(crate) fn report(
 }
 
 fn withheld_entry((vip, cause): (IpAddr, WithholdCause)) -> WithheldVip {
-    let service =
-        if let WithholdCause::SharedElsewhere { service, .. } = &cause { Some(service.clone()) } else { None };
+    let service = cause.unserved_service().cloned();
     WithheldVip { vip, service, reason: cause.reason().name().to_owned(), message: cause.to_string() }
 }
 
@@ -55,7 +54,7 @@ fn withheld_entry((vip, cause): (IpAddr, WithholdCause)) -> WithheldVip {
 /// on purpose.
 fn fit_into_report(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, WithholdCause)> {
     if withheld.len() > MAX_WITHHELD {
-        withheld.sort_by_key(|(vip, reason)| (matches!(reason, WithholdCause::NoEndpoints { .. }), *vip));
+        withheld.sort_by_key(|(vip, cause)| (cause.reason() == Reason::NoEndpoints, *vip));
 
         let mut turns: BTreeMap<Option<&NamespaceName>, usize> = BTreeMap::new();
         let mut in_turns = Vec::with_capacity(withheld.len());

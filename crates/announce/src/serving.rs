@@ -1,6 +1,6 @@
-//! Which Services of a shared vip the announcing nodes cannot serve. [`Holders`](ironlb_model::Holders) has the rule.
+//! Which Services of a vip the announcing nodes cannot serve. [`Holders`](ironlb_model::Holders) has the rule.
 
-use ironlb_model::{NodeSet, Service};
+use ironlb_model::{IpFamily, NodeName, NodeSet, Service, TrafficPolicy};
 
 use crate::WithholdCause;
 use crate::candidates::Candidates;
@@ -25,6 +25,24 @@ pub(crate) fn unserved(candidates: &Candidates<'_>, vip: &Vip<'_>, announcing: &
         }
     };
     unserved.iter().take(MAX_WITHHELD).map(|(service, _)| cause(service)).collect()
+}
+
+/// A cause for each `Local` Service without a serving pod on the node that answers in Layer 2.
+pub(crate) fn without_pod_on(owner: &NodeName, vip: &Vip<'_>, is_elected: bool) -> Vec<WithholdCause> {
+    let family = IpFamily::of(vip.address);
+    let mut causes = Vec::new();
+    for (service, endpoints) in &vip.holders.served {
+        let needs_pod = service.traffic_policy == TrafficPolicy::Local && !service.is_always_announced;
+        if !needs_pod || endpoints.is_some_and(|all| all.serves_on(owner, family)) {
+            continue;
+        }
+        // An elected owner lacks the pod because of another Service, and `unserved` has the better advice for that.
+        let has_pods_elsewhere = endpoints.is_some_and(|all| all.any_usable(family));
+        if !(is_elected && has_pods_elsewhere) && causes.len() < MAX_WITHHELD {
+            causes.push(WithholdCause::OwnerWithoutPod { service: service.id.clone(), has_pods_elsewhere });
+        }
+    }
+    causes
 }
 
 #[cfg(test)]

@@ -254,7 +254,7 @@ impl<'a> Announcers<'a> {
             |one: &&Withholding<'_>| self.is_advertised(vip) || owners.iter().any(|(_, owner, _)| *owner == one.node);
         match reports.iter().find(is_current) {
             Some(report) if finding.status == ConditionStatus::True => {
-                found(ConditionStatus::False, Reason::NoLocalEndpoint, report.why.message.clone())
+                found(ConditionStatus::False, Reason::named(&report.why.reason), report.why.message.clone())
             }
             _ => finding,
         }

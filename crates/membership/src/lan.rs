@@ -278,10 +278,11 @@ impl Lan {
         self.owners.own.claims().map(|(vip, claim)| (vip, claim.epoch)).collect()
     }
 
-    /// True if another node answers for the vip: it owns or offers the vip.
+    /// The other node that answers for the vip: it owns or offers the vip.
     #[must_use]
-    pub fn is_answered_by_other(&self, vip: IpAddr) -> bool {
-        self.owners.others.contains_key(&vip) || self.members.offers_of(vip).next().is_some()
+    pub fn other_responder(&self, vip: IpAddr) -> Option<&NodeName> {
+        let owner = self.owners.others.get(&vip).map(|(_, node)| node);
+        owner.or_else(|| self.members.offers_of(vip).next().map(|(_, node)| node))
     }
 
     /// The addresses that this node and the nodes that it has heard have on this LAN.

@@ -170,9 +170,16 @@ async fn ask_each(probes: Vec<ProxyProbe>) -> Answers {
 async fn answer_of(address: SocketAddr) -> Option<ProxyAnswer> {
     match get(address, "/healthz", REQUEST_TIMEOUT).await? {
         (200, _) => Some(ProxyAnswer::Serves),
+        (503, body) if has_local_endpoints(&body) => Some(ProxyAnswer::Unhealthy),
         (503, _) => Some(ProxyAnswer::NotYet),
         _ => None,
     }
+}
+
+/// True if the response on a `healthCheckNodePort` counts an endpoint. kube-proxy updates the count after it has loaded
+/// the rules.
+fn has_local_endpoints(body: &str) -> bool {
+    serde_json::from_str::<serde_json::Value>(body).is_ok_and(|body| body["localEndpoints"].as_u64() > Some(0))
 }
 
 /// What the nftables rules need to know of kube-proxy.
@@ -298,7 +305,8 @@ mod tests {
                 head.starts_with("GET /healthz HTTP/1.1\r\n") || head.starts_with("GET /livez HTTP/1.1\r\n"),
                 "{head}"
             );
-            let body = r#"{"service": {"namespace": "default", "name": "web"}, "localEndpoints": 1}"#;
+            let endpoints = u8::from(*status != "503 Service Unavailable");
+            let body = serde_json::json!({"service": {"name": "web"}, "localEndpoints": endpoints}).to_string();
             let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
             // The client may close the connection after the status.
             let _ = stream.write_all(format!("{head}{body}").as_bytes()).await;
@@ -346,6 +354,7 @@ mod tests {
         kube_proxy.ask([probe(address), probe(unused.local_addr().unwrap())].into());
         answer_until(&mut kube_proxy, &listener, "503 Service Unavailable", (probe(address), ProxyAnswer::NotYet))
             .await;
+        answer_until(&mut kube_proxy, &listener, "503 Unhealthy", (probe(address), ProxyAnswer::Unhealthy)).await;
         answer_until(&mut kube_proxy, &listener, "200 OK", (probe(address), ProxyAnswer::Serves)).await;
         assert!(timeout(3 * RETRY, listener.accept()).await.is_err(), "asked again after the yes");
 

@@ -181,7 +181,7 @@ impl<'a> Inputs<'a> {
             return Err(WithholdCause::NodeBooting);
         }
         if self.memory.waits_for_kube_proxy(vip.address) {
-            return Err(WithholdCause::KubeProxyNotReady { service: vip.service.id.clone() });
+            return Err(WithholdCause::KubeProxyNotReady);
         }
         Ok(())
     }

@@ -735,9 +735,10 @@ fn end_of_wait(site: &Snapshot, mut view: LocalView, memory: &mut Memory, answer
 
 #[test]
 fn a_node_waits_for_a_minute_only_while_kube_proxy_says_not_yet_and_another_node_serves() {
-    use ProxyAnswer::{NotYet, Serves};
+    use ProxyAnswer::{NotYet, Serves, Unhealthy};
     type Row = (&'static str, fn(&mut Snapshot, &mut LocalView), Option<ProxyAnswer>, u64);
-    let rows: [Row; 8] = [
+    let rows: [Row; 9] = [
+        ("kube-proxy has the pod, and is unhealthy", |_, _| {}, Some(Unhealthy), 2),
         ("kube-proxy is slow", |_, _| {}, Some(NotYet), 60),
         ("kube-proxy serves", |_, _| {}, Some(Serves), 0),
         ("the port does not answer", |_, _| {}, None, 2),

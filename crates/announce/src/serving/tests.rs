@@ -55,9 +55,9 @@ fn each_service_narrows_the_nodes_unless_none_would_remain() {
         ("no common node", &[("n/a", true, &[1]), ("n/b", true, &[2])], 4, 1, &["b"]),
         ("a third one", &[("n/a", true, &[0, 1]), ("n/b", true, &[2]), ("n/c", true, &[1])], 4, 1, &["b"]),
         ("the common node is dead", &[("n/a", true, &[1, 3]), ("n/b", true, &[2, 3])], 3, 1, &["b"]),
-        ("the oldest has no pod", &[("n/a", true, &[]), ("n/b", true, &[2])], 4, 2, &[]),
+        ("the oldest has no pod", &[("n/a", true, &[]), ("n/b", true, &[2])], 4, 2, &["a"]),
         ("another namespace", &[("n/a", true, &[0, 1]), ("m/b", true, &[1])], 4, 0, &["b"]),
-        ("only another namespace has pods", &[("n/a", true, &[]), ("m/b", true, &[1])], 4, 1, &[]),
+        ("only another namespace has pods", &[("n/a", true, &[]), ("m/b", true, &[1])], 4, 1, &["a"]),
         ("no consent", &[("n/a", false, &[0]), ("n/without-consent", true, &[1])], 4, 0, &["without-consent"]),
     ];
     for (what, holders, alive, owner, unserved) in rows {

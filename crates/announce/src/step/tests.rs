@@ -5,7 +5,9 @@ use ironlb_model::{ADDRESS_ASSIGNED, Announcement, Condition, ConditionStatus, I
 
 use super::*;
 use crate::kube_proxy::KUBE_PROXY_WAIT;
-use crate::site::{edit_node, edit_service, interfaces, node_address, node_name, put_endpoints, site, vip};
+use crate::site::{
+    edit_node, edit_service, interfaces, node_address, node_name, put_endpoints, put_rollout, site, vip,
+};
 use crate::{ProxyAnswer, WithholdCause};
 
 fn at(millis: u64) -> Timestamp {
@@ -99,17 +101,41 @@ fn a_vip_of_a_local_service_is_answered_once_kube_proxy_serves_it() {
 }
 
 #[test]
-fn in_layer2_a_node_waits_for_a_minute_while_the_last_owner_answers() {
-    for (answered_by_others, expected) in [(vec![vip(0)], [true, true, false]), (Vec::new(), [false; 3])] {
-        let (mut site, mut view, mut memory) = (site(1, 1), view(), Memory::default());
+fn in_layer2_a_node_waits_for_a_minute_while_the_last_owner_serves_and_reports_that() {
+    for (is_answered, old_pods, is_long) in [(true, &[1][..], true), (true, &[], false), (false, &[1], false)] {
+        let (mut site, mut view, mut memory) = (site(2, 1), view(), Memory::default());
         edit_service(&mut site, "s0", |service| {
             (service.traffic_policy, service.health_check_node_port) = (TrafficPolicy::Local, Some(30_000));
         });
+        put_rollout(&mut site, "default/s0", &[0], old_pods);
         let probes = step(&site, &view, &mut memory, at(0)).probes;
         view.proxy_answers = probes.into_iter().map(|probe| (probe, ProxyAnswer::NotYet)).collect();
-        view.answered_by_others = answered_by_others.into_iter().collect();
-        let waits = [2000, 59_000, 60_000].map(|now| !step(&site, &view, &mut memory, at(now)).probes.is_empty());
-        assert_eq!(waits, expected);
+        view.answered_by_others.extend(is_answered.then(|| (vip(0), node_name(1))));
+        let waits_and_reports = [1999, 2000, 59_000, 60_000].map(|now| {
+            let decided = step(&site, &view, &mut memory, at(now));
+            let is_reported =
+                decided.announcements.report.withheld.iter().any(|why| why.message.contains("kube-proxy"));
+            (!decided.probes.is_empty(), is_reported)
+        });
+        assert_eq!(waits_and_reports, [(true, false), (is_long, is_long), (is_long, is_long), (false, false)]);
+    }
+}
+
+#[test]
+fn an_owner_that_hands_over_reports_a_local_service_without_a_serving_pod() {
+    for (old_pods, is_always_announced, expected) in
+        [(&[0][..], false, None), (&[], false, Some("NoLocalEndpoint")), (&[], true, None)]
+    {
+        let (mut site, mut view) = (site(2, 1), view());
+        edit_service(&mut site, "s0", |service| {
+            (service.traffic_policy, service.is_always_announced) = (TrafficPolicy::Local, is_always_announced);
+        });
+        put_rollout(&mut site, "default/s0", &[1], old_pods);
+        view.candidates.insert(node_name(1));
+        view.owners.insert(vip(0), node_name(0));
+        let mut memory = Memory { answering: [(vip(0), "eth0".into())].into(), ..Memory::default() };
+        let withheld = step(&site, &view, &mut memory, at(0)).announcements.report.withheld;
+        assert_eq!(withheld.iter().find(|why| why.service.is_some()).map(|why| why.reason.as_str()), expected);
     }
 }
 

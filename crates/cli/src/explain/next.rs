@@ -27,6 +27,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
             steps.extend(verdict.advice.clone());
         }
         steps.extend(announcement_problem(page));
+        steps.extend(kube_proxy_waits(page));
         steps.extend(conflicts(page));
         if steps.is_empty() && !page.explanation.issues.is_empty() {
             steps.push("correct the problems listed above".to_owned());
@@ -107,6 +108,15 @@ fn announcement_problem(page: &Page<'_>) -> Option<String> {
     // A node answers for such an address, but clients may have no route to it.
     let reason = Reason::AddressOutsideSubnet;
     (condition.reason == reason).then(|| format!("{reason}: {}", reason.fix()))
+}
+
+/// A speaker reports `NotYetAnnounced` only while it waits for kube-proxy.
+fn kube_proxy_waits(page: &Page<'_>) -> impl Iterator<Item = String> {
+    let withheld = page.explanation.vips.iter().flat_map(|report| &report.withheld);
+    let waiting = withheld.filter(|(_, why)| why.reason == Reason::NotYetAnnounced).take(MAX_NAMED);
+    waiting.map(|(node, why)| {
+        format!("check kube-proxy on node {node}: the node waits for it before announcing {}", why.vip)
+    })
 }
 
 /// Other hosts that use an address of the Service.

@@ -18,7 +18,15 @@ use crate::obstacle::{Obstacle, Protocol, endpoint_obstacles, node_obstacle, obs
 fn is_of_one_node(why: &WithheldVip) -> bool {
     use Reason::*;
     let of_bgp = [BgpSessionDown, AddressFamilyNotEnabled, RejectedByPolicy, NoBgpPeer];
-    let others = [NodeNotSelected, NoLocalEndpoint, NodeNotOnSubnet, InterfaceNotFound, InterfaceDown, PortConflict];
+    let others = [
+        NodeNotSelected,
+        NoLocalEndpoint,
+        NodeNotOnSubnet,
+        InterfaceNotFound,
+        InterfaceDown,
+        PortConflict,
+        NotYetAnnounced,
+    ];
     of_bgp.iter().chain(&others).any(|reason| why.reason == *reason)
 }
 

@@ -221,7 +221,7 @@ impl Speaker {
 
         // The last owner answers until kube-proxy on this node serves the vip. A new vip has no owner.
         let needs_proxy = self.memory.waits_for_kube_proxy(vip) && !decided.new.contains(&vip);
-        let needs_rules = self.waits_for_rules() && lan.is_answered_by_other(vip);
+        let needs_rules = self.waits_for_rules() && lan.other_responder(vip).is_some();
         !needs_proxy && !needs_rules
     }
 

@@ -18,7 +18,6 @@ impl Speaker {
         let LocalFacts { can_reach, gateways, established, looping, proxy_answers, kube_proxy, .. } =
             self.facts.clone();
         let wrong_answers = self.lans.values().flat_map(Lan::wrong_answers);
-        let is_answered_by_other = |vip: &IpAddr| self.lans.values().any(|lan| lan.is_answered_by_other(*vip));
 
         // Other nodes must not remove this one from their rings during an upgrade.
         let last_report = if self.facts.rules_pending { snapshot.speakers.get(&self.config.node) } else { None };
@@ -45,7 +44,7 @@ impl Speaker {
             reconnecting: self.facts.reconnecting.clone(),
             looping,
             proxy_answers,
-            answered_by_others: self.memory.waiting_for_kube_proxy().filter(is_answered_by_other).collect(),
+            answered_by_others: self.answered_by_others(),
             kube_proxy,
             exclude_label: self.exclude_label,
             ..LocalView::new(self.config.node.clone())
@@ -70,6 +69,16 @@ impl Speaker {
         // These come last and win, because a claim on another LAN says nothing against the claim of this node.
         let own = self.memory.answering.keys().map(|vip| (*vip, &self.config.node));
         claimed.chain(own).map(|(vip, node)| (vip, node.clone())).collect()
+    }
+
+    fn answered_by_others(&self) -> BTreeMap<IpAddr, NodeName> {
+        let mut answered = BTreeMap::new();
+        for vip in self.memory.waiting_for_kube_proxy() {
+            if let Some(node) = self.lans.values().find_map(|lan| lan.other_responder(vip)) {
+                answered.insert(vip, node.clone());
+            }
+        }
+        answered
     }
 
     fn unhealthy_nodes(&self) -> BTreeMap<NodeName, Health> {
