@@ -43,7 +43,7 @@ pub(crate) struct Candidate<'a> {
     forwards: Option<&'a BTreeSet<IpFamily>>,
     report: Option<&'a SpeakerSummary>,
     /// The sessions whose routes the routers keep while its speaker restarts.
-    restarting: Option<Sessions>,
+    pub(crate) restarting: Option<Sessions>,
 }
 
 impl Candidate<'_> {

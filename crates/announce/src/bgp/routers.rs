@@ -17,7 +17,7 @@ pub(super) struct Routers<'a> {
     others: Vec<OtherSession<'a>>,
 }
 
-/// One family of an established session of another node.
+/// One family of a session of another node. It is established, or the router keeps its routes during a restart.
 #[derive(Debug)]
 struct OtherSession<'a> {
     /// The index of the node among the candidates.
@@ -32,7 +32,7 @@ struct OtherSession<'a> {
 impl<'a> Routers<'a> {
     pub(super) fn new(
         snapshot: &'a Snapshot,
-        candidates: &Candidates<'a>,
+        candidates: &'a Candidates<'a>,
         sessions: &'a BTreeMap<String, SessionSpec>,
     ) -> Self {
         let mut others = Vec::new();
@@ -40,7 +40,7 @@ impl<'a> Routers<'a> {
             let report = snapshot.speakers.get(candidate.name).filter(|report| report.shows_usable_sessions());
             let Some(report) = report else { continue };
 
-            for (peer, families) in &report.bgp.established {
+            for (peer, families) in report.bgp.established.iter().chain(candidate.restarting.iter().flatten()) {
                 let peering = snapshot.bgp_peers.get(peer).and_then(|peer| peer.peering.as_ref());
                 let Some(peering) = peering.filter(|peering| peering.selects(candidate.node)) else { continue };
                 let router = report.bgp.routers.get(peer).copied();

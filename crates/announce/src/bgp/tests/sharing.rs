@@ -62,9 +62,7 @@ fn a_node_waits_for_kube_proxy_for_a_later_service_only_while_the_oldest_has_a_r
     }
 }
 
-#[test]
-fn a_session_that_an_edit_has_ended_counts_for_the_restart_time() {
-    let mut site = bgp_site(1, 1);
+fn with_graceful_restart(mut site: Snapshot) -> Snapshot {
     let restart = ironlb_model::GracefulRestart {
         restart_time: Duration::from_secs(30),
         helper_only: false,
@@ -72,6 +70,24 @@ fn a_session_that_an_edit_has_ended_counts_for_the_restart_time() {
     };
     site.bgp_confs
         .insert("default".to_owned(), conf(LocalBgpConfig { graceful_restart: Some(restart), ..local_config() }));
+    site
+}
+
+#[test]
+fn a_worse_node_steps_in_only_after_the_restart_time_of_an_edit() {
+    for (cordoned, excluded) in [(true, false), (false, true)] {
+        let (mut site, mut memory) = (with_graceful_restart(bgp_site(2, 1)), Memory::default());
+        edit_node(&mut site, 0, |node| (node.cordoned, node.excluded) = (cordoned, excluded));
+        let other = &mut Arc::make_mut(site.speakers.get_mut(&node_name(1)).unwrap()).bgp;
+        other.kept = std::mem::take(&mut other.established);
+        let routes = [100, 129, 130].map(|now| decide_for(&site, &view(0, 2), &mut memory, at(now)).bgp.vips.len());
+        assert_eq!(routes, [0, 0, 1]);
+    }
+}
+
+#[test]
+fn a_session_that_an_edit_has_ended_counts_for_the_restart_time() {
+    let site = with_graceful_restart(bgp_site(1, 1));
     for (reconnecting, expected) in [(&["leaf1"][..], [true, true, false, false]), (&[], [false; 4])] {
         let mut memory = Memory::default();
         decide_for(&site, &view(0, 1), &mut memory, at(0));
