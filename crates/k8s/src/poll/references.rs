@@ -61,7 +61,7 @@ struct PolicyReading {
 struct PasswordReading {
     /// The last valid password.
     known: Option<Arc<str>>,
-    trouble: Option<String>,
+    trouble: Option<NoPassword>,
 }
 
 /// Reads the named objects periodically.
@@ -83,8 +83,9 @@ impl std::fmt::Debug for References {
 /// Why a speaker has no password for a key of a Secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoPassword {
-    /// The first answer of the API server is missing, or no BgpPeer names the key.
-    #[error("Secret {0} has not been read yet")]
+    /// The API server has not answered for this Secret yet, or no BgpPeer names the key. Has its name, and the last
+    /// error if there is one.
+    #[error("waiting to read Secret {0}")]
     Unread(String),
     /// The administrator must act.
     #[error("{0}")]
@@ -162,7 +163,7 @@ impl References {
         let read = self.lock();
         match read.passwords.get(&(name.to_owned(), key.to_owned())) {
             Some(PasswordReading { known: Some(password), .. }) => Ok(Arc::clone(password)),
-            Some(PasswordReading { trouble: Some(trouble), .. }) => Err(NoPassword::Unusable(trouble.clone())),
+            Some(PasswordReading { trouble: Some(trouble), .. }) => Err(trouble.clone()),
             _ => Err(NoPassword::Unread(format!("{}/{name}", self.namespace))),
         }
     }
@@ -264,15 +265,17 @@ impl References {
         let mut read = self.lock();
         for key in keys {
             let reading = match found {
-                Ok(Ok(secret)) => parse_password(secret, key).map_err(|message| format!("Secret {name} {message}")),
-                Ok(Err(message)) => Err(message.clone()),
-                Err(error) => Err(format!("Secret {}/{name} cannot be read: {error}", self.namespace)),
+                Ok(Ok(secret)) => parse_password(secret, key)
+                    .map_err(|message| NoPassword::Unusable(format!("Secret {name} {message}"))),
+                Ok(Err(message)) => Err(NoPassword::Unusable(message.clone())),
+                // This says nothing about the Secret, so it must end no session.
+                Err(error) => Err(NoPassword::Unread(format!("{}/{name}: {error}", self.namespace))),
             };
 
             let before = read.passwords.entry((name.to_owned(), key.to_owned())).or_default();
             let after = match reading {
                 Ok(password) => PasswordReading { known: Some(password), trouble: None },
-                Err(message) => PasswordReading { known: before.known.clone(), trouble: Some(message) },
+                Err(error) => PasswordReading { known: before.known.clone(), trouble: Some(error) },
             };
             if *before == after {
                 continue;
@@ -282,7 +285,7 @@ impl References {
                 && after.trouble != before.trouble
             {
                 let next_step = if after.known.is_some() { "still using the last one" } else { "trying again" };
-                tracing::warn!(secret = name, key, error, "cannot read a password; {next_step}");
+                tracing::warn!(secret = name, key, %error, "cannot read a password; {next_step}");
             }
             *before = after;
             self.signal.raise();
@@ -385,6 +388,16 @@ mod tests {
         assert_eq!(references.password("s", "password").as_deref(), Ok("one"));
         references.forget_unwanted(&Wanted::default());
         assert!(references.password("s", "password").is_err());
+    }
+
+    #[test]
+    fn a_request_without_an_answer_leaves_a_new_secret_unread() {
+        let refusal = |code| WatchError::from(kube::core::Status { code, ..Default::default() });
+        for error in [WatchError::Timeout(REQUEST_TIMEOUT), refusal(429), refusal(503)] {
+            let (references, expected) = (references(), NoPassword::Unread(format!("ns/s: {error}")));
+            references.update_passwords("s", ["password"].into_iter(), &Err(error));
+            assert_eq!(references.password("s", "password"), Err(expected));
+        }
     }
 
     #[test]

@@ -75,7 +75,9 @@ fn session(
         Some(Password::Secret { name, key }) => match (passwords(name, key), running) {
             (Ok(password), _) => Some(password),
             // An edit of the BgpPeer arrives before the Secret that it names. To end the session would remove the routes.
-            (Err(NoPassword::Unread(_)), Some(running)) => running.password.clone(),
+            (Err(NoPassword::Unread(_)), Some(running)) if running.neighbor == peering.neighbor => {
+                running.password.clone()
+            }
             (Err(error), _) => return Err(error.to_string()),
         },
     };
