@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use ironlb_bfd_proto::{Config, Diagnostic, MULTI_HOP_PORT, Path, SINGLE_HOP_PORT, State, StateChangeCause};
 use ironlb_bgp_proto::BfdState;
+use ironlb_host::essential_thread;
 use ironlb_host::thread::Waker;
 use ironlb_model::Timestamp;
 use tokio::sync::{mpsc, oneshot};
@@ -106,8 +107,7 @@ impl Driver {
     /// Starts the thread without sessions. `seed` is for discriminators, ports and jitter. It must be a new random
     /// value at each start.
     ///
-    /// The receiver gets each change of a session, in order. It ends when the thread ends: after a drop of the driver,
-    /// or after a panic. No session is monitored then.
+    /// The receiver gets each change of a session, in order. It ends after a drop of the driver.
     ///
     /// # Errors
     /// The system has no free thread or file descriptor.
@@ -122,7 +122,8 @@ impl Driver {
         // second, so the channel stays short.
         let (changes, changed) = mpsc::unbounded_channel();
         let worker = Worker::new(seed, ports, receiver, changes, waker.clone());
-        let thread = std::thread::Builder::new().name("bfd".into()).spawn(move || worker.run())?;
+        let thread =
+            std::thread::Builder::new().name("bfd".into()).spawn(|| essential_thread("BFD", || worker.run()))?;
         Ok((Self { commands, waker, thread: Some(thread) }, changed))
     }
 
@@ -152,7 +153,6 @@ impl Drop for Driver {
     fn drop(&mut self) {
         self.send(Command::Stop);
         if let Some(thread) = self.thread.take() {
-            // After a panic, the receiver of changes has already ended.
             let _ = thread.join();
         }
     }

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use ironlb_host::essential_task;
 use ironlb_model::Routes;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -26,7 +27,7 @@ impl Bgp {
     pub fn start(seed: u64, restarted: bool) -> Self {
         let (commands, inbox) = mpsc::unbounded_channel();
         let shared = Arc::new(SharedStatus::new());
-        tokio::spawn(supervise(inbox, Arc::clone(&shared), seed, restarted));
+        tokio::spawn(essential_task("BGP supervisor", supervise(inbox, Arc::clone(&shared), seed, restarted)));
         Self { commands, shared }
     }
 

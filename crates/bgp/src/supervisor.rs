@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ironlb_bgp_proto::{BfdState, Stop};
 use ironlb_host::clock::now;
+use ironlb_host::essential_task;
 use ironlb_host::interfaces::count_changes;
 use ironlb_model::Routes;
 use tokio::net::TcpStream;
@@ -108,7 +109,7 @@ async fn run(
     let (changes, mut addresses) = watch::channel(0);
     // The set aborts its task when this function returns.
     let mut interface_watcher = JoinSet::new();
-    interface_watcher.spawn(count_changes(changes));
+    interface_watcher.spawn(essential_task("BGP address watch", count_changes(changes)));
 
     let outputs = SessionOutputs { shared, found };
     let mut supervisor = Supervisor::new(seed, restarted, addresses.clone(), accepted, outputs);

@@ -106,7 +106,7 @@ pub async fn follow() -> Result<(watch::Receiver<Arc<Interfaces>>, JoinSet<()>),
     let (subscription, interfaces) = subscribe().await?;
     let (publish, receiver) = watch::channel(Arc::new(interfaces));
     let mut tasks = JoinSet::new();
-    tasks.spawn(publish_all(subscription, publish));
+    tasks.spawn(crate::essential_task("interface watch", publish_all(subscription, publish)));
     Ok((receiver, tasks))
 }
 

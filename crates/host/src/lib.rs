@@ -14,6 +14,7 @@ pub mod cpu_share;
 mod incarnation;
 #[cfg(target_os = "linux")]
 pub mod interfaces;
+mod panics;
 #[cfg(target_os = "linux")]
 pub mod policy_routing;
 #[cfg(target_os = "linux")]
@@ -27,3 +28,4 @@ pub use addresses::own_addresses;
 pub use backoff::Backoff;
 pub use cpu_share::CpuShare;
 pub use incarnation::incarnation;
+pub use panics::{essential_task, essential_thread};

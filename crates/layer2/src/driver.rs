@@ -2,7 +2,7 @@
 //! output.
 //!
 //! [`crate::Layer2`] starts the thread for the first vip on an interface and ends it after the last one. The thread
-//! waits while the interface is down or missing. If it panics, the next [`crate::Layer2::set`] reports that.
+//! waits while the interface is down or missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -10,11 +10,14 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ironlb_host::essential_thread;
 use ironlb_layer2_proto::packet::ndp::solicited_node_group;
 use ironlb_model::{InterfaceName, Interfaces};
 use socket2::{Domain, Socket, Type};
 use tokio::sync::{mpsc, watch};
 use tracing::warn;
+
+pub(crate) const TASK: &str = "IPv6 multicast groups";
 
 /// Time until the next attempt after a failure. Chosen: a change of the interfaces, the usual reason for success, ends
 /// the wait.
@@ -126,7 +129,7 @@ pub(crate) async fn follow(
 
         // The blocking task needs to own the groups, and hands them back.
         let setting = tokio::task::spawn_blocking(move || {
-            let outcome = groups.set_and_rejoin(&wanted, &to_rejoin);
+            let outcome = essential_thread(TASK, || groups.set_and_rejoin(&wanted, &to_rejoin));
             (groups, outcome)
         });
         // Fails only when the runtime ends.

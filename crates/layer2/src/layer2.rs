@@ -5,6 +5,7 @@ use std::thread::JoinHandle;
 
 use ironlb_host::interfaces::{self, ReadError};
 use ironlb_host::thread::Waker;
+use ironlb_host::{essential_task, essential_thread};
 use ironlb_layer2_proto::{self as proto, Floods, Responder};
 use ironlb_model::{InterfaceName, Interfaces, Timestamp};
 use tokio::sync::{mpsc, watch};
@@ -41,18 +42,12 @@ pub enum StartError {
     Interfaces(#[from] ReadError),
 }
 
+/// The next call of [`Layer2::set`] tries again.
 #[derive(Debug, thiserror::Error)]
-pub enum SetError {
-    /// The next call tries again.
-    #[error("cannot start the ARP/NDP responder on {interface}")]
-    Start {
-        interface: InterfaceName,
-        #[source]
-        source: std::io::Error,
-    },
-    /// A bug in ironlb. No vip is answered on this interface until the next call starts a new thread.
-    #[error("the ARP/NDP responder thread for {interface} exited unexpectedly")]
-    Ended { interface: InterfaceName },
+#[error("cannot start the ARP/NDP responder on {interface}")]
+pub struct SetError {
+    interface: InterfaceName,
+    source: std::io::Error,
 }
 
 #[derive(Debug)]
@@ -118,10 +113,13 @@ impl Layer2 {
         let (observations, receiver) = mpsc::channel(OBSERVATIONS);
 
         let workers = Workers::default();
-        tasks.spawn(wake_on_change(interfaces.clone(), Arc::clone(&workers)));
+        tasks.spawn(essential_task(
+            "Layer 2 interface changes",
+            wake_on_change(interfaces.clone(), Arc::clone(&workers)),
+        ));
         let (vips, vips_receiver) = watch::channel(BTreeMap::new());
         let (rejoin, rejoin_receiver) = mpsc::unbounded_channel();
-        tasks.spawn(groups::follow(interfaces.clone(), vips_receiver, rejoin_receiver));
+        tasks.spawn(essential_task(groups::TASK, groups::follow(interfaces.clone(), vips_receiver, rejoin_receiver)));
 
         let layer2 = Self {
             config,
@@ -163,10 +161,10 @@ impl Layer2 {
             is_new
         });
 
-        let removed = self.remove_vips(&desired).await;
+        self.remove_vips(&desired).await;
         let added = self.add_vips(&desired).await;
         self.stop_idle().await;
-        removed.and(added)
+        added
     }
 
     /// From these times on, nothing is answered and announced on the interfaces. An interface that is missing has
@@ -235,7 +233,7 @@ impl Layer2 {
     }
 
     /// First half of a change: removes vips from every interface.
-    async fn remove_vips(&self, desired: &BTreeMap<InterfaceName, BTreeSet<IpAddr>>) -> Result<(), SetError> {
+    async fn remove_vips(&self, desired: &BTreeMap<InterfaceName, BTreeSet<IpAddr>>) {
         let none = BTreeSet::new();
         let mut waits = Vec::new();
         for (name, worker) in &*lock(&self.workers) {
@@ -244,10 +242,10 @@ impl Layer2 {
             if !held.is_subset(wanted) {
                 let kept: BTreeSet<IpAddr> = held.intersection(wanted).copied().collect();
                 let generation = worker.mailbox.change(|wanted| wanted.vips = kept);
-                waits.push((name.clone(), worker.progress.clone(), generation));
+                waits.push((worker.progress.clone(), generation));
             }
         }
-        self.wait_for(waits).await
+        wait_for_all(waits).await;
     }
 
     /// Second half of a change: adds vips to every interface.
@@ -265,13 +263,13 @@ impl Layer2 {
                     && worker.mailbox.vips() != *vips
                 {
                     let generation = worker.mailbox.change(|wanted| wanted.vips = vips.clone());
-                    waits.push((name.clone(), worker.progress.clone(), generation));
+                    waits.push((worker.progress.clone(), generation));
                 }
             }
         }
 
-        let waited = self.wait_for(waits).await;
-        outcome.and(waited)
+        wait_for_all(waits).await;
+        outcome
     }
 
     fn ensure_worker(
@@ -280,21 +278,10 @@ impl Layer2 {
         name: &InterfaceName,
     ) -> Result<(), SetError> {
         if !workers.contains_key(name) {
-            let worker = self.spawn(name).map_err(|source| SetError::Start { interface: name.clone(), source })?;
+            let worker = self.spawn(name).map_err(|source| SetError { interface: name.clone(), source })?;
             workers.insert(name.clone(), worker);
         }
         Ok(())
-    }
-
-    async fn wait_for(&self, waits: Vec<(InterfaceName, watch::Receiver<u64>, u64)>) -> Result<(), SetError> {
-        let mut outcome = Ok(());
-        for (interface, mut progress, generation) in waits {
-            if !wait_until_applied(&mut progress, generation).await {
-                lock(&self.workers).remove(&interface);
-                outcome = outcome.and(Err(SetError::Ended { interface }));
-            }
-        }
-        outcome
     }
 
     async fn stop_idle(&self) {
@@ -333,7 +320,9 @@ impl Layer2 {
             known_fence: None,
             known_interfaces: None,
         };
-        let thread = std::thread::Builder::new().name(format!("arp-{name}")).spawn(move || driver.run())?;
+        let thread = std::thread::Builder::new()
+            .name(format!("arp-{name}"))
+            .spawn(|| essential_thread("ARP/NDP responder", || driver.run()))?;
         Ok(Worker { mailbox, progress: applied, thread })
     }
 }
@@ -350,6 +339,12 @@ impl Drop for Layer2 {
         for worker in workers.into_values() {
             let _ = worker.thread.join();
         }
+    }
+}
+
+async fn wait_for_all(waits: Vec<(watch::Receiver<u64>, u64)>) {
+    for (mut progress, generation) in waits {
+        wait_until_applied(&mut progress, generation).await;
     }
 }
 

@@ -88,9 +88,9 @@ impl Mailbox {
     }
 }
 
-/// Waits until the thread has applied this generation. False if the thread ended before.
-pub(crate) async fn wait_until_applied(progress: &mut watch::Receiver<u64>, generation: u64) -> bool {
-    progress.wait_for(|applied| *applied >= generation).await.is_ok()
+/// Waits until the thread has applied this generation, or has ended.
+pub(crate) async fn wait_until_applied(progress: &mut watch::Receiver<u64>, generation: u64) {
+    let _ = progress.wait_for(|applied| *applied >= generation).await;
 }
 
 /// Values behind a poisoned lock are complete: each is written in one step.

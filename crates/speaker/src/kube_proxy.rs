@@ -15,6 +15,7 @@ use hyper::header::HOST;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use ironlb_announce::{ProxyAnswer, ProxyMode, ProxyProbe};
+use ironlb_host::essential_task;
 use ironlb_k8s::send_if_changed;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -195,13 +196,13 @@ pub(crate) struct ProxySettings {
 pub(crate) async fn follow_settings(pause: Duration) -> watch::Receiver<ProxySettings> {
     let unknown = ProxySettings { mode: ProxyMode::Unknown, masquerade_mark: None };
     let (found, settings) = watch::channel(read_settings(pause).await.unwrap_or(unknown));
-    tokio::spawn(async move {
+    tokio::spawn(essential_task("kube-proxy settings", async move {
         while timeout(pause, found.closed()).await.is_err() {
             if let Some(settings) = read_settings(pause).await {
                 send_if_changed(&found, settings);
             }
         }
-    });
+    }));
     settings
 }
 
@@ -225,12 +226,12 @@ pub(crate) fn follow_last_change(
     is_needed: impl Fn() -> bool + Send + 'static,
 ) -> watch::Receiver<Option<Duration>> {
     let (found, last) = watch::channel(None);
-    tokio::spawn(async move {
+    tokio::spawn(essential_task("kube-proxy metrics", async move {
         while timeout(pause, found.closed()).await.is_err() {
             let page = if is_needed() { get_up_to(LONGEST_METRICS, METRICS, "/metrics", pause).await } else { None };
             send_if_changed(&found, page.and_then(|(_, metrics)| last_change(&metrics)));
         }
-    });
+    }));
     last
 }
 

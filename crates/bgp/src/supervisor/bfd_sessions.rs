@@ -63,12 +63,10 @@ impl BfdSessions {
     }
 
     pub(super) async fn changed(&mut self) -> bfd::Change {
-        if let Some((_, changes)) = &mut self.driver {
-            if let Some(change) = changes.recv().await {
-                return change;
-            }
-            error!("BFD thread failed because of a bug in ironlb; restarting it at the next change");
-            self.forget();
+        if let Some((_, changes)) = &mut self.driver
+            && let Some(change) = changes.recv().await
+        {
+            return change;
         }
         std::future::pending().await
     }

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use ironlb_host::essential_task;
 use ironlb_model::Neighbor;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
@@ -45,7 +46,8 @@ impl Listeners {
         for address in wanted {
             self.sockets.entry(address).or_insert_with(|| {
                 let keys = self.keys.subscribe();
-                self.tasks.spawn(listen(address, keys, self.accepted.clone(), Arc::clone(&self.shared)))
+                let listening = listen(address, keys, self.accepted.clone(), Arc::clone(&self.shared));
+                self.tasks.spawn(essential_task("BGP listener", listening))
             });
         }
 

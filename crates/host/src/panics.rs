@@ -1,0 +1,59 @@
+//! Ends the process after a panic in a task or thread that nothing waits for.
+//!
+//! Without such a task, a speaker would stay ready and report its last state for ever. After an exit, other nodes take
+//! over and the kubelet starts it again. `panic = "abort"` would also end the process for the task of one BGP session,
+//! which reads what a router sends.
+
+use std::io::Write as _;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use futures::FutureExt as _;
+
+/// The exit code of a Rust program after a panic in its main thread.
+const EXIT_CODE: i32 = 101;
+
+/// Runs a task, and ends the process if it panics. The task may return or be aborted.
+pub async fn essential_task(name: &str, task: impl Future<Output = ()>) {
+    if AssertUnwindSafe(task).catch_unwind().await.is_err() {
+        exit(name);
+    }
+}
+
+/// Runs blocking work, and ends the process if it panics.
+pub fn essential_thread<T>(name: &str, work: impl FnOnce() -> T) -> T {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| exit(name))
+}
+
+fn exit(name: &str) -> ! {
+    // The log has a queue, which the exit would discard.
+    let _ = writeln!(std::io::stderr(), "ironlb: task panicked: {name}; exiting so that Kubernetes restarts ironlb");
+    std::process::exit(EXIT_CODE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Starts itself as a child process for each row.
+    #[tokio::test]
+    async fn only_a_panic_ends_the_process() {
+        match std::env::var("IRONLB_ROW").as_deref() {
+            Ok("task") => _ = tokio::spawn(essential_task("task", async { panic!() })).await,
+            Ok("thread") => _ = std::thread::spawn(|| essential_thread("thread", || panic!())).join(),
+            Ok(_) => {
+                let aborted = tokio::spawn(essential_task("planned", std::future::pending()));
+                essential_task("planned", tokio::task::yield_now()).await;
+                essential_thread("planned", || aborted.abort());
+                assert!(aborted.await.unwrap_err().is_cancelled());
+            }
+            Err(_) => {
+                for (row, code) in [("task", EXIT_CODE), ("thread", EXIT_CODE), ("planned", 0)] {
+                    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+                    let output = child.arg("only_a_panic_ends_the_process").env("IRONLB_ROW", row).output().unwrap();
+                    let is_named = String::from_utf8_lossy(&output.stderr).contains(&format!("task panicked: {row}"));
+                    assert_eq!((output.status.code(), is_named), (Some(code), code != 0), "{row}");
+                }
+            }
+        }
+    }
+}
