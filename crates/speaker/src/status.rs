@@ -288,11 +288,20 @@ fn unstable_hellos((cause, since): &(Instability, WallTime)) -> Condition {
     problem(Reason::UnstableHellos, message, since)
 }
 
-/// The message does not name the kind of outage, so that its change causes no write on each node.
+/// A short and a long outage have the same text, so that this change causes no write on each node.
 fn pod_failover((nodes, since): &(BTreeMap<NodeName, Outage>, WallTime)) -> Condition {
-    let nodes = first_names(nodes.keys());
-    let message = format!("new connections avoid the pods on {nodes}, which stopped answering this node");
-    problem(Reason::PodFailoverActive, message, since)
+    let mut by_state: BTreeMap<&str, Vec<&NodeName>> = BTreeMap::new();
+    for (node, outage) in nodes {
+        let state = match outage {
+            Outage::Short | Outage::Long => "(no answer to ARP or NDP)",
+            Outage::Unconfirmed => "(no answer to pings), except pods that reply to clients",
+            Outage::Over => "(back after an outage, perhaps a reboot), except pods that reply to clients",
+        };
+        by_state.entry(state).or_default().push(node);
+    }
+    let parts: Vec<String> =
+        by_state.into_iter().map(|(state, nodes)| format!("{} {state}", first_names(nodes.into_iter()))).collect();
+    problem(Reason::PodFailoverActive, format!("new connections avoid the pods on {}", parts.join("; and on ")), since)
 }
 
 fn unanswered_pings((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition {

@@ -186,10 +186,10 @@ reasons! {
              failover, SYN retry or ping.",
             "Follow the instructions in the message. This is normal without kube-proxy.",
             "connections.md";
-        PodFailoverActive: Warning, "The node keeps connections away from the pods of a dead node, which kube-proxy \
-             would still choose.",
-            "Check the power, the links and the firewall of the node in the message. This ends by itself within a minute \
-             after that node is back, or when Kubernetes marks it NotReady.",
+        PodFailoverActive: Warning, "The node keeps new connections away from the pods of another node, which does not \
+             answer or has only just returned. The other pods get their load.",
+            "Unless the node in the message is back, check its power, its links, and that its firewall allows pings. This \
+             ends by itself within a minute after that node is back, or when Kubernetes marks it NotReady.",
             "connections.md#pods-of-a-dead-node";
         PingsUnanswered: Info, "Another node does not answer pings, so pod failover does not cover it. To cover it, allow \
              ICMP echo between the InternalIPs of the nodes.", "";
