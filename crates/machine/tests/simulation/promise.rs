@@ -134,13 +134,13 @@ fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
 }
 
-/// True while the report of a dead node is valid, and a speaker has never heard any node. That speaker cannot tell the
-/// death from a LAN that drops hellos, so it leaves a shared vip to the node that has all pods.
+/// True while the report of a speaker that no longer runs is valid, and another speaker has never heard any node. That
+/// speaker cannot tell this from a LAN that drops hellos, so it leaves a shared vip to the node that has all pods.
 fn waits_for_unheard_node(cluster: &Cluster) -> bool {
     let has_report = |node: u32| cluster.site.speakers.get(&site::node_name(node)).is_some_and(|report| report.ready);
     let mut decisions = cluster.decisions().map(|(_, decision)| decision);
     cluster.has_api_server
-        && cluster.all().any(|node| cluster.node(node).is_off && has_report(node))
+        && cluster.all().any(|node| !cluster.is_running(node) && has_report(node))
         && decisions.any(|one| one.lost.is_empty() && one.heard.values().all(|nodes| nodes.is_empty()))
 }
 
@@ -159,7 +159,7 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
         if later_service(cluster, vip).is_some() && waits_for_unheard_node(cluster) {
-            return None;
+            return Some(("no node answers before a report expires".to_owned(), EXPIRED));
         }
         let has_old_objects = cluster.all().any(is_behind);
         let limit = if has_old_objects {
@@ -204,7 +204,9 @@ fn single(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     let is_double = owners.iter().any(|one| owners.iter().any(|other| cluster.connects(lan, *one, *other)));
     let elsewhere = cluster.answering(if lan == FRONT { CLUSTER } else { FRONT }, vip).next();
     let elsewhere = elsewhere.map(|node| (format!("n{node} answers on the other LAN"), AT_ONCE));
-    is_double.then(|| (format!("{owners:?} answer"), AT_ONCE)).or(elsewhere)
+    // Between two lossy links, up to 96 of 100 hellos get lost.
+    let limit = if owners.iter().all(|node| cluster.lan(lan).is_lossy(*node)) { LOSSY } else { AT_ONCE };
+    is_double.then(|| (format!("{owners:?} answer"), limit)).or(elsewhere)
 }
 
 /// BGP: the router has a route, and its best routes lead to nodes that serve. A speaker without the API server keeps
