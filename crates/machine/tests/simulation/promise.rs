@@ -24,6 +24,9 @@ const EXPIRED: u64 = 45_000;
 /// 45 s without the API server, or the end of the routes of a speaker after that of its report.
 const CUT_OFF: u64 = 60_000;
 
+/// A route stays for a terminating pod.
+const KEPT_ROUTE: u64 = 60_000;
+
 /// A link counts as good again.
 const DOUBTFUL: u64 = 150_000;
 
@@ -49,6 +52,7 @@ pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
         let mut found = Vec::new();
         for eip in cluster.site.eips.values().filter(|eip| eip.spans(*vip)) {
             found.extend(eip.in_bgp().then(|| routed(cluster, *vip)));
+            found.push(kept_route(cluster, *vip));
             found.push(shared(cluster, *vip, past));
             if eip.in_layer2() {
                 found.extend([answered(cluster, *vip, past), single(cluster, *vip), on_good_link(cluster, *vip, past)]);
@@ -232,6 +236,24 @@ fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
         |node: u32| !cluster.connects(cluster.lan_of_session(node), node, GATEWAY) || !serves(cluster, node, vip);
     failing.find_map(|node| {
         Some((format!("the route to n{node} does not serve"), limit(node).filter(|_| is_failing(node))?))
+    })
+}
+
+/// BGP: a healthy node keeps its route for a terminating pod for a minute, and for no longer than that pod serves.
+fn kept_route(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
+    if !cluster.has_api_server || !cluster.has_router || later_service(cluster, vip).is_some() {
+        return None;
+    }
+    let node = cluster.all().find(|node| {
+        cluster.node(*node).routes.paths.contains_key(&vip)
+            && is_healthy(cluster, *node, cluster.lan_of_session(*node))
+            && backends(cluster, *node, vip).is_empty()
+    })?;
+    let endpoints = cluster.site.endpoints.get(&service(&cluster.site, vip)?.id)?;
+    Some(if endpoints.is_replaced_on(&site::node_name(node), IpFamily::V4) {
+        (format!("n{node} advertises for a terminating pod"), KEPT_ROUTE + AT_ONCE)
+    } else {
+        (format!("n{node} advertises without a pod"), UPGRADE)
     })
 }
 

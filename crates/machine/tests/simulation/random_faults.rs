@@ -132,6 +132,12 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
         18 if has_api_server && later_service(cluster, vip).is_some() && cluster.random.one_in(2) => {
             Some((Fault::Share(vip, pods(cluster)), None))
         }
+        18 | 19 if has_api_server && cluster.random.one_in(2) => {
+            let new = pods(cluster);
+            // In a drain, the old pods terminate before the new ones are ready.
+            let ready = if cluster.random.one_in(4) { Vec::new() } else { new.clone() };
+            Some((Fault::ReplacePods(vip, ready), Some(Fault::MovePods(vip, new))))
+        }
         18 if has_api_server => Some((Fault::MovePods(vip, pods(cluster)), None)),
         19 if has_api_server => Some((Fault::Allocate(vip, policy, pods(cluster)), None)),
         20 => pair(&|is_starved| Fault::Starve(node, is_starved), true),
@@ -196,7 +202,8 @@ impl Run {
 
     fn inject(&mut self, fault: Fault) {
         // Speakers learn of a change at different times.
-        let is_change = matches!(fault, Fault::Allocate(..) | Fault::MovePods(..) | Fault::Share(..));
+        let is_change =
+            matches!(fault, Fault::Allocate(..) | Fault::MovePods(..) | Fault::ReplacePods(..) | Fault::Share(..));
         // The wait after a withdrawal counts only the time in which a speaker runs.
         let resumes_wait = matches!(fault, Fault::Starve(_, false)) && self.old_objects_at.is_some();
         if is_change || resumes_wait {
@@ -239,6 +246,8 @@ impl Run {
                 self.cluster.run(500);
                 self.inject(boot);
             }
+            // No EndpointSlice changes without the API server.
+            later @ Fault::MovePods(..) if !self.cluster.has_api_server => self.repairs.push(later),
             repair => self.inject(repair),
         }
     }

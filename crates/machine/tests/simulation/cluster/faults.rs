@@ -53,6 +53,8 @@ pub(crate) enum Fault {
     Allocate(IpAddr, TrafficPolicy, Vec<u32>),
     /// The pods of the Service with this vip move to these nodes.
     MovePods(IpAddr, Vec<u32>),
+    /// The same, but the old pods terminate and still serve. Without nodes, they have no replacement yet.
+    ReplacePods(IpAddr, Vec<u32>),
     /// A later `Local` Service shares the vip, and has its pods on these nodes.
     Share(IpAddr, Vec<u32>),
     /// The Secret has these keys. Without a key, it is deleted. Each speaker reads it within 15 s.
@@ -211,6 +213,12 @@ impl Cluster {
                 });
             }
             Fault::MovePods(vip, pods) => self.edit(300, |site| site::put_endpoints(site, &vip.to_string(), &pods)),
+            Fault::ReplacePods(vip, pods) => {
+                let id = ServiceId::new("default", &vip.to_string());
+                let endpoints = self.site.endpoints.get(&id).unwrap();
+                let old: Vec<u32> = self.all().filter(|node| endpoints.any_on(&site::node_name(*node))).collect();
+                self.edit(300, |site| site::put_rollout(site, &id.to_string(), &pods, &old));
+            }
             Fault::Share(vip, pods) => self.edit(300, |site| {
                 let name = format!("{vip}-later");
                 let service = Service {

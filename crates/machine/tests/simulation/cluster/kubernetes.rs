@@ -31,7 +31,11 @@ impl Cluster {
         change(site);
         let is_ready = |endpoint: &Endpoint| endpoint.node.as_ref().is_none_or(|node| site.nodes[node].ready);
         for (id, endpoints) in site.endpoints.clone().iter() {
-            let all = endpoints.all().iter().map(|one| Endpoint { ready: is_ready(one), ..one.clone() });
+            let all = endpoints.all().iter().map(|one| Endpoint {
+                ready: is_ready(one) && !one.terminating,
+                serving: is_ready(one),
+                ..one.clone()
+            });
             site.endpoints.insert(id.clone(), Arc::new(Endpoints::new(all.collect())));
         }
         self.has_changed = false;
