@@ -61,6 +61,7 @@ pub mod rebalance;
 pub mod refused_status_write;
 pub mod reported_once;
 pub mod restart_without_api_server;
+pub mod rollout;
 pub mod router_page;
 pub mod selection;
 pub mod shared_addresses;
@@ -187,6 +188,7 @@ pub fn routers() -> SitePlan {
             bgp_announced::SCENARIO,
             layer2_and_bgp::SCENARIO,
             bgp_calm::SCENARIO,
+            rollout::SCENARIO,
             commands::SCENARIO,
             connections::pod_failover::WITH_FORWARD_DROP,
             connections::pings::SCENARIO,

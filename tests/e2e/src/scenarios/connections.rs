@@ -216,7 +216,7 @@ async fn ping(host: &Netns, address: IpAddr) -> Result<String> {
     host.exec(&["sh", "-c", &format!("ping -n -c 1 -W 1 {address} || true")]).await
 }
 
-async fn connecting_gives(host: &Netns, target: SocketAddr, wanted: Result<(), ErrorKind>) -> Result<()> {
+pub(super) async fn connecting_gives(host: &Netns, target: SocketAddr, wanted: Result<(), ErrorKind>) -> Result<()> {
     wait_for(PATIENCE, &format!("{wanted:?} from {target} for {}", host.name()), || async {
         let outcome =
             host.run(|| TcpStream::connect_timeout(&target, ONE_SYN))?.map(drop).map_err(|error| error.kind());
