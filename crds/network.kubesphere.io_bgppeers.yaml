@@ -532,10 +532,10 @@ spec:
                           minimum: 0.0
                           type: integer
                         messages:
-                          description: Never set. The field exists for compatibility with OpenELB.
+                          description: Has no counters. OpenELB needs this field after a rollback.
                           properties:
                             received:
-                              description: Never set. The field exists for compatibility with OpenELB.
+                              description: Always empty. OpenELB needs this field after a rollback.
                               properties:
                                 discarded:
                                   description: Never set. The field exists for compatibility with OpenELB.
@@ -1203,10 +1203,10 @@ spec:
                           minimum: 0.0
                           type: integer
                         messages:
-                          description: Never set. The field exists for compatibility with OpenELB.
+                          description: Has no counters. OpenELB needs this field after a rollback.
                           properties:
                             received:
-                              description: Never set. The field exists for compatibility with OpenELB.
+                              description: Always empty. OpenELB needs this field after a rollback.
                               properties:
                                 discarded:
                                   description: Never set. The field exists for compatibility with OpenELB.

@@ -74,7 +74,7 @@ pub struct PeerState {
     pub flops: Option<i64>,
     /// Never set. The field exists for compatibility with OpenELB.
     pub route_flap_damping: Option<bool>,
-    /// Never set. The field exists for compatibility with OpenELB.
+    /// Has no counters. OpenELB needs this field after a rollback.
     pub messages: Option<Messages>,
     /// Never set. The field exists for compatibility with OpenELB.
     pub queues: Option<Queues>,
@@ -85,7 +85,7 @@ pub struct PeerState {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Messages {
-    /// Never set. The field exists for compatibility with OpenELB.
+    /// Always empty. OpenELB needs this field after a rollback.
     pub received: Option<MessageCounts>,
     /// Never set. The field exists for compatibility with OpenELB.
     pub sent: Option<MessageCounts>,

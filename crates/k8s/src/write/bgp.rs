@@ -1,6 +1,6 @@
 //! The statuses of BgpConf and BgpPeer, in OpenELB's form.
 
-use ironlb_api::bgp_peer::{PeerState, TimersState};
+use ironlb_api::bgp_peer::{MessageCounts, Messages, PeerState, TimersState};
 use ironlb_api::{BgpConfStatus, BgpPeerStatus, NodeConfStatus, NodePeerStatus};
 use ironlb_model::{ConfNodes, NodeSession, ObjectPatch, PeerNodes, RouterIdentity, ShownNodes, WallTime};
 use serde_json::{Value, json};
@@ -50,6 +50,8 @@ fn peer_entry(session: &NodeSession) -> NodePeerStatus {
         peer_as: session.peer_asn.map(|asn| asn.get().into()),
         peer_type: session.is_external.then_some(1),
         flops: (session.flaps > 0).then_some(session.flaps),
+        // OpenELB 0.5 and 0.6 read `messages.received` without a nil check, and would crash in a loop after a rollback.
+        messages: Some(Messages { received: Some(MessageCounts::default()), sent: None }),
         ..PeerState::default()
     };
 
@@ -70,6 +72,11 @@ mod tests {
     use ironlb_model::Asn;
 
     use super::*;
+
+    #[test]
+    fn each_session_has_the_field_that_openelb_needs() {
+        assert_eq!(json!(peer_entry(&NodeSession::default()))["peerState"]["messages"], json!({"received": {}}));
+    }
 
     /// Any difference would make the controller write for ever.
     #[test]
