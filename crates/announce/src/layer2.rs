@@ -171,6 +171,10 @@ impl<'a> Round<'a> {
         let vip = standing.vip;
         let elected = winner.and_then(|winner| candidacy(election, winner, self.view, self.candidates));
         let Some(candidacy) = elected.or(standing.last_resort) else { return };
+        let may_winner_be_late = self.memory.takeover.ends_at().is_some() && winner != self.candidates.own;
+        if may_winner_be_late && candidacy != Candidacy::HandsOver {
+            return;
+        }
         if vip.is_new {
             self.decision.new.insert(vip.address);
         }

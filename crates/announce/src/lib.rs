@@ -8,6 +8,7 @@
 //! - `boot`, `kube_proxy`: whether this node can already forward connections;
 //! - `gateways`, `return_path`: which way replies take, and whether the kernel of this node drops packets of clients;
 //! - `owners`, `forwarding`, `rules`: which nodes may have connections to a vip, and the nftables rules of this node;
+//! - `takeover`: how the switch from OpenELB keeps connections and spreads the vips;
 //! - `report`: what the Speaker object shows;
 //! - `rebalance`: which vips to move to other nodes.
 //!
@@ -50,6 +51,7 @@ mod return_path;
 mod rules;
 mod serving;
 mod step;
+mod takeover;
 mod vips;
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
 
 use crate::owners::Owners;
+use crate::takeover::Takeover;
 use crate::{Boot, Restarts, SessionSpec};
 
 /// What a speaker remembers from one decision to the next. Lost when the process ends.
@@ -48,6 +49,7 @@ pub struct Memory {
     pub follows_another: bool,
     /// Set while this node is booting.
     pub boot: Option<Boot>,
+    pub takeover: Takeover,
 }
 
 /// Whether kube-proxy on this node serves a Service.

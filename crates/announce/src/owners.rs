@@ -26,7 +26,12 @@ impl Owners {
     /// The owners before the first decision: this node continues with the report of its last speaker.
     pub(crate) fn reported(snapshot: &Snapshot, node: &NodeName) -> Self {
         let vips = snapshot.speakers.get(node).into_iter().flat_map(|report| &report.recently_owned);
-        Self { current: vips.map(|vip| (*vip, node.clone())).collect(), former: BTreeMap::new() }
+        Self::of_node(vips.copied(), node)
+    }
+
+    /// One node has these sorted vips. It becomes a former owner of each one that it does not claim.
+    pub(crate) fn of_node(vips: impl IntoIterator<Item = IpAddr>, node: &NodeName) -> Self {
+        Self { current: vips.into_iter().map(|vip| (vip, node.clone())).collect(), former: BTreeMap::new() }
     }
 
     /// The owners at `now`. A node that has lost a vip stays its former owner for [`DRAINING_TIME`].

@@ -101,7 +101,7 @@ impl RuleInputs<'_> {
     /// in the thread that sends hellos.
     #[must_use]
     pub fn plan(&self) -> RulePlan {
-        let vips = self.vips_with_rules();
+        let vips = self.vips_of_cluster();
         let external = self.external_interfaces();
         let mut plan = RulePlan { other_proxy: self.proxy_blocking_handover(), ..RulePlan::default() };
 
@@ -127,7 +127,7 @@ impl RuleInputs<'_> {
                 removed_pods: Vec::new(),
                 vips: addresses,
             };
-            plan.rules.insert(family, rules);
+            plan.rules.insert(family, if self.waits_for_openelb() { only_forwarding(rules) } else { rules });
         }
         plan
     }
@@ -140,11 +140,17 @@ impl RuleInputs<'_> {
         if drains && is_cordoned && owns_vips { other_proxy(self.interfaces) } else { None }
     }
 
-    /// All vips except those that may belong to another host.
+    fn waits_for_openelb(&self) -> bool {
+        !self.snapshot.openelb.is_empty()
+    }
+
+    /// The vips for pod failover and for the checks of paths.
     fn vips_with_rules(&self) -> Vec<Vip<'_>> {
-        if !self.snapshot.openelb.is_empty() {
-            return Vec::new();
-        }
+        if self.waits_for_openelb() { Vec::new() } else { self.vips_of_cluster() }
+    }
+
+    /// All vips except those that may belong to another host.
+    fn vips_of_cluster(&self) -> Vec<Vip<'_>> {
         let mut vips = vips(self.snapshot, &Memory::default());
         vips.retain(|vip| {
             let cause = self.step.announcements.withheld.get(&vip.address);
@@ -163,8 +169,12 @@ impl RuleInputs<'_> {
             hosts.extend(&node.addresses);
         }
 
-        for session in decided.bgp.sessions.values() {
-            match &session.peering.neighbor {
+        let mut peerings: Vec<_> = decided.bgp.sessions.values().map(|session| &session.peering).collect();
+        if self.waits_for_openelb() {
+            peerings.extend(self.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()));
+        }
+        for peering in peerings {
+            match &peering.neighbor {
                 Neighbor::Address(address) => hosts.insert(*address),
                 Neighbor::LinkLocal { interface, .. } | Neighbor::Interface(interface) => names.insert(interface),
                 Neighbor::DefaultGateway { .. } => continue,
@@ -226,6 +236,12 @@ impl RuleInputs<'_> {
         }
         Rejected { aggregates, open_ports, open_addresses }
     }
+}
+
+/// The rules while OpenELB runs. Speakers notice its removal at different times, and the first one already needs the
+/// rings of all others.
+fn only_forwarding(rules: Rules) -> Rules {
+    Rules { retried: None, echo_address: None, rejected: None, replies: None, ..rules }
 }
 
 /// True if a prefix of the interface contains one of the hosts.

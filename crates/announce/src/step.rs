@@ -7,6 +7,7 @@ use ironlb_model::{NodeName, Timestamp};
 
 use crate::decide::decide_on;
 use crate::owners::Owners;
+use crate::takeover::{Takeover, vips_of_openelb};
 use crate::vips::{Vip, vips};
 use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
 
@@ -31,6 +32,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     remember_exclusion(snapshot, view, memory);
     health::remember_services(&vips, view, memory, now);
     memory.boot = memory.boot.and_then(|boot| boot.advanced(snapshot, view, now));
+    memory.takeover = memory.takeover.advanced(snapshot, now);
     memory.restarts.update(snapshot, view, memory.follows_another, now);
     let probes = kube_proxy::update_waits(&vips, snapshot, view, memory, now);
 
@@ -39,27 +41,37 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     remember_routes(&announcements, memory);
     memory.sessions.clone_from(&announcements.bgp.sessions);
 
-    let owners = update_owners(&vips, snapshot, view, memory, now);
+    let owners = update_owners(&vips, &announcements, snapshot, view, memory, now);
     announcements.report.recently_owned =
         owners.all().filter(|(_, node)| **node == view.node).map(|(vip, _)| vip).collect();
 
     let boot_ends_at = memory.boot.and_then(|boot| boot.ends_at);
-    let deadlines =
-        [announcements.wake_at, memory.kube_proxy_due(now), memory.restarts.due, boot_ends_at, owners.next_change()];
+    let deadlines = [
+        announcements.wake_at,
+        memory.kube_proxy_due(now),
+        memory.restarts.due,
+        boot_ends_at,
+        memory.takeover.ends_at(),
+        owners.next_change(),
+    ];
     Step { announcements, probes, owners, wake_at: deadlines.into_iter().flatten().min() }
 }
 
 fn update_owners(
     vips: &[Vip<'_>],
+    decided: &Announcements,
     snapshot: &Snapshot,
     view: &LocalView,
     memory: &mut Memory,
     now: Timestamp,
 ) -> Arc<Owners> {
-    let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
-    let owners = Arc::new(before.updated(vips, view, now));
-    memory.owners = Some(Arc::clone(&owners));
-    owners
+    let owners = if memory.takeover == Takeover::Awaited {
+        Owners::of_node(vips_of_openelb(vips, &decided.interfaces, snapshot, view), &view.node)
+    } else {
+        let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
+        before.updated(vips, view, now)
+    };
+    Arc::clone(memory.owners.insert(Arc::new(owners)))
 }
 
 fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory) {

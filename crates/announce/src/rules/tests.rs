@@ -344,3 +344,11 @@ fn eip_that_only_allocates_has_no_routes_and_no_rules_even_after_its_deletion() 
     });
     assert!(is_silent(&node));
 }
+
+#[test]
+fn while_openelb_runs_a_node_only_forwards() {
+    let mut node = Node0::bgp(3);
+    node.site.openelb.push("DaemonSet".to_owned());
+    let Rules { retried, echo_address, rejected, .. } = node.rules();
+    assert_eq!((node.hop(), retried, echo_address, rejected), (Some((1, 3, true)), None, None, None));
+}

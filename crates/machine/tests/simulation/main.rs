@@ -20,6 +20,7 @@ mod random;
 mod random_faults;
 mod shared;
 mod speakers;
+mod takeover;
 mod traffic;
 mod watcher;
 

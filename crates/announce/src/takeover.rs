@@ -1,0 +1,65 @@
+//! The switch from OpenELB (`docs/design/take-over.md`).
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ironlb_model::{Hop, Interface, InterfaceName, Timestamp, is_same_lan};
+
+use crate::vips::Vip;
+use crate::{LocalView, Snapshot};
+
+/// All speakers have noticed the removal of OpenELB after this time. Chosen: each of them searches at least every 3 s.
+const NOTICED_WITHIN: Duration = Duration::from_secs(5);
+
+/// How far one speaker is with the switch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Takeover {
+    /// OpenELB is installed.
+    Awaited,
+    /// Until this time, other speakers may still wait. This one claims only the vips that it wins, or the first speaker
+    /// to notice would get all of them.
+    Until(Timestamp),
+    /// Also the state in a cluster that never had OpenELB.
+    #[default]
+    Done,
+}
+
+impl Takeover {
+    pub(crate) fn advanced(self, snapshot: &Snapshot, now: Timestamp) -> Self {
+        match self {
+            _ if !snapshot.openelb.is_empty() => Self::Awaited,
+            Self::Awaited => Self::Until(now + NOTICED_WITHIN),
+            Self::Until(end) if now < end => self,
+            _ => Self::Done,
+        }
+    }
+
+    pub(crate) fn ends_at(self) -> Option<Timestamp> {
+        if let Self::Until(end) = self { Some(end) } else { None }
+    }
+}
+
+/// The Layer 2 vips whose clients OpenELB may have sent to this node. `lans` has the interfaces for Layer 2.
+///
+/// No object shows which node answers, so each node counts itself. On a LAN with too many nodes for one ring, none does.
+pub(crate) fn vips_of_openelb(
+    vips: &[Vip<'_>],
+    lans: &BTreeSet<InterfaceName>,
+    snapshot: &Snapshot,
+    view: &LocalView,
+) -> Vec<IpAddr> {
+    let nics = lans.iter().filter_map(|name| view.interfaces.by_name.get(name));
+    let (small, large): (Vec<_>, Vec<_>) = nics.partition(|nic| speakers_on(nic, snapshot) <= Hop::MAX_NODES.into());
+    let in_layer2 = vips.iter().filter(|vip| vip.in_layer2()).map(|vip| vip.address);
+    // A vip outside all subnets may be on any LAN.
+    let are_all_small = large.is_empty() && !small.is_empty();
+    in_layer2
+        .filter(|vip| are_all_small || small.iter().flat_map(|nic| &nic.prefixes).any(|subnet| subnet.contains(vip)))
+        .collect()
+}
+
+fn speakers_on(nic: &Interface, snapshot: &Snapshot) -> usize {
+    let reports = snapshot.speakers.values();
+    reports.filter(|report| report.interfaces.iter().any(|other| is_same_lan(&other.prefixes, &nic.prefixes))).count()
+}

@@ -1,0 +1,75 @@
+//! OpenELB is removed, and each speaker notices that within 3 s.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
+use crate::site::{site, vip};
+
+fn beside_openelb(nodes: u32, vips: u32, seed: u64) -> Cluster {
+    let mut site = site(nodes, vips);
+    site.openelb.push("DaemonSet openelb-system/openelb-speaker".to_owned());
+    let mut cluster = Cluster::of(site, seed, Bug::None);
+    cluster.run(10_000);
+    assert!(cluster.owners().values().all(BTreeSet::is_empty));
+    cluster
+}
+
+fn remove_openelb(cluster: &mut Cluster) {
+    cluster.edit(3000, |site| site.openelb.clear());
+}
+
+/// The number of nodes that see a packet which the owner does not know. `None` without an owner.
+fn ring_size(cluster: &Cluster) -> Option<usize> {
+    let owner = cluster.answering(CLUSTER, vip(0)).next()?;
+    Some(BTreeSet::from_iter(cluster.path(vip(0), owner)).len())
+}
+
+#[test]
+fn each_node_of_a_small_lan_is_reached_from_the_first_answer_on() {
+    for (nodes, expected) in [(2, 2), (3, 3), (16, 16), (17, 1)] {
+        let mut cluster = beside_openelb(nodes, 1, nodes.into());
+        remove_openelb(&mut cluster);
+        let mut sizes = BTreeSet::new();
+        for _ in 0..200 {
+            cluster.run(50);
+            sizes.extend(ring_size(&cluster));
+        }
+        assert_eq!(sizes, [expected].into(), "{nodes} nodes");
+    }
+}
+
+#[test]
+fn the_ring_survives_an_upgrade_and_ends_after_an_hour() {
+    let mut cluster = beside_openelb(2, 1, 1);
+    remove_openelb(&mut cluster);
+    for node in cluster.all() {
+        cluster.run(10_000);
+        cluster.fault(Fault::Start(node));
+    }
+    for (minutes, expected) in [(59, 2), (2, 1)] {
+        cluster.run(minutes * 60_000);
+        assert_eq!(ring_size(&cluster), Some(expected));
+    }
+}
+
+#[test]
+fn the_vips_are_spread_over_the_nodes() {
+    for seed in 0..10 {
+        let mut cluster = beside_openelb(3, 12, seed);
+        remove_openelb(&mut cluster);
+        cluster.run(4000);
+        let owned: Vec<u64> = cluster.decisions().map(|(_, decision)| decision.report.shared.owned_count).collect();
+        assert!(owned.iter().sum::<u64>() == 12 && owned.iter().all(|count| *count <= 5), "seed {seed}: {owned:?}");
+    }
+}
+
+#[test]
+fn a_speaker_that_does_not_notice_delays_its_vips_by_seconds() {
+    for fault in [Fault::ApiServer(0, false), Fault::Stall(0, true), Fault::Kill(0)] {
+        let mut cluster = beside_openelb(3, 12, 1);
+        cluster.fault(fault.clone());
+        remove_openelb(&mut cluster);
+        cluster.run(9000);
+        assert!(cluster.owners().values().all(|owners| owners.len() == 1), "{fault:?}");
+    }
+}
