@@ -44,7 +44,7 @@ impl ClusterFacts {
         missing: Vec<Missing>,
         now: Timestamp,
     ) -> Self {
-        let Details { statuses, daemon_set, pods, services, refusals } = details;
+        let Details { statuses, daemon_set, pods, services, refusals, openelb_pods } = details;
         let mut installation = Installation {
             namespace: running.trusted().own,
             controller: running.controller.clone(),
@@ -53,6 +53,7 @@ impl ClusterFacts {
             speakers: statuses.iter().map(|(node, status)| (node.clone(), speaker_details(status))).collect(),
             services,
             refusals,
+            openelb_pods,
             missing,
             ..Installation::default()
         };

@@ -123,13 +123,15 @@ fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missi
     if !lacks(Part::Speakers) {
         screen.section("Speakers", describe_speakers(snapshot, !lacks(Part::Nodes)));
     }
-    if !lacks(Part::Speakers) && !lacks(Part::Nodes) {
+    // OpenELB has the sessions and announces the addresses, which ironlb's reports do not show.
+    let is_active = snapshot.openelb.is_empty();
+    if is_active && !lacks(Part::Speakers) && !lacks(Part::Nodes) {
         screen.section("BGP", describe_bgp(snapshot));
     }
     if !lacks(Part::Eips) {
         screen.section("Eips", describe_eips(snapshot));
     }
-    if !lacks(Part::Services) {
+    if is_active && !lacks(Part::Services) {
         show_services(&mut screen, snapshot, missing);
     }
     screen.section("Left out", missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
@@ -160,7 +162,7 @@ fn describe_controller(snapshot: &Snapshot, running: &Running, leader: Option<&L
     let mut lines = vec![(tone, format!("Deployment {deployment}: {ready} of {wanted} replicas ready; {leads}"))];
     if !snapshot.openelb.is_empty() {
         lines.push((
-            Tone::Bad,
+            Tone::Warning,
             format!("it makes no changes while OpenELB is still installed: {}", snapshot.openelb.join(", ")),
         ));
     }

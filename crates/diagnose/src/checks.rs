@@ -6,6 +6,7 @@ mod bgp;
 mod eips;
 mod installation;
 mod nodes;
+mod openelb;
 mod services;
 
 use ironlb_model::Snapshot;
@@ -19,5 +20,6 @@ pub fn findings(snapshot: &Snapshot, installation: &Installation) -> Vec<ObjectF
     for check in [installation::check, nodes::check, bgp::check, eips::check, services::check] {
         check(snapshot, installation, &mut found);
     }
+    openelb::adapt_to_migration(snapshot, installation, &mut found);
     found.0
 }

@@ -87,6 +87,8 @@ pub struct Installation {
     pub services: BTreeMap<ServiceId, Arc<ServiceDetails>>,
     /// The last Event about a failed write, by object.
     pub refusals: BTreeMap<ObjectRef, String>,
+    /// OpenELB's speaker pod on each node, as `namespace/name`.
+    pub openelb_pods: BTreeMap<NodeName, String>,
     pub missing: Vec<Missing>,
 }
 

@@ -134,6 +134,8 @@ pub mod openelb {
     pub const CONTROLLER: &str = "openelb-controller";
     /// The DaemonSet of the speakers.
     pub const SPEAKER: &str = "openelb-speaker";
+    /// Selects the pods of the speakers, in the chart and in the manifest.
+    pub const SPEAKER_LABELS: &str = "app=openelb,component=speaker";
     /// The Deployment of version 0.5 and before.
     pub const MANAGER: &str = "openelb-manager";
     /// The DaemonSet that the manager of version 0.5 creates for keepalived. It remains after the manager is deleted.

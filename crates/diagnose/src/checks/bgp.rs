@@ -112,6 +112,10 @@ fn check_peers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings)
 fn check_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for report in snapshot.speakers.values().filter(|report| report.ready) {
         let Some(details) = ironlb.speakers.get(&report.node) else { continue };
+        if ironlb.openelb_pods.contains_key(&report.node) {
+            // That pod has the sessions and the port.
+            continue;
+        }
         if let Some(error) = &details.listen_error {
             found.add(Reason::BgpListenFailed, ObjectRef::Node(report.node.clone()), error);
         }

@@ -23,8 +23,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     let without_issues = Snapshot { issues: Vec::new(), ..snapshot.clone() };
     for projection in project_eips(&without_issues, &visible_overlay(snapshot)) {
         let eip = projection.eip;
-        // While OpenELB runs, the controller only observes.
-        if eip.status.conditions.is_empty() && snapshot.openelb.is_empty() {
+        if eip.status.conditions.is_empty() {
             found.add(Reason::StatusNotWritten, object(eip), ironlb.refusal_of(&ObjectRef::Eip(eip.name.clone())));
         }
         add_conditions(&projection, found);

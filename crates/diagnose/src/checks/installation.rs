@@ -161,7 +161,7 @@ fn check_speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Fin
 }
 
 fn check_other_load_balancers(snapshot: &Snapshot, found: &mut Findings) {
-    for object in snapshot.openelb.iter().chain(&snapshot.late_openelb) {
+    for object in &snapshot.late_openelb {
         found.add(Reason::OpenElbRunning, object, "");
     }
 

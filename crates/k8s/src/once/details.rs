@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ironlb_api::names::openelb::SPEAKER_LABELS;
 use ironlb_api::{Speaker, SpeakerStatus, SpeakerSummary};
 use ironlb_model::{Missing, NodeName, ObjectRef, Part, PodState, Reason, ServiceDetails, ServiceId, SpeakerSet};
 use k8s_openapi::api::apps::v1::DaemonSet;
@@ -37,6 +38,8 @@ pub struct Details {
     /// The last Event about a failed write, by object. Empty if each has its status, or if the Events cannot be
     /// read.
     pub refusals: BTreeMap<ObjectRef, String>,
+    /// The name of OpenELB's speaker pod on each node. Empty if these pods cannot be read.
+    pub openelb_pods: BTreeMap<NodeName, String>,
 }
 
 /// Reads the details, and adds the BGP objects and the missing parts to the view.
@@ -72,6 +75,7 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
         pods: objects_or_missing(pods, Part::Pods, missing, issues),
         services: objects_or_missing(services, Part::Services, missing, issues),
         refusals,
+        openelb_pods: openelb_pods(client, trusted).await,
     };
 
     issues.sort_unstable();
@@ -84,6 +88,20 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
 async fn check_summaries(client: &Client) -> Result<(), WatchError> {
     let summaries: Api<SpeakerSummary> = Api::all(client.clone());
     answered(summaries.list_metadata(&ListParams::default().limit(1))).await.map(drop)
+}
+
+async fn openelb_pods(client: &Client, trusted: &TrustedNamespaces) -> BTreeMap<NodeName, String> {
+    let mut found = BTreeMap::new();
+    for namespace in &trusted.others {
+        let labels = Some(SPEAKER_LABELS.to_owned());
+        let Ok(pods) = list_selected::<Pods>(client, |client| Api::namespaced(client, namespace), labels).await else {
+            continue;
+        };
+        for (name, pod) in pods.objects() {
+            found.extend(pod.node.clone().map(|node| (node, format!("{namespace}/{name}"))));
+        }
+    }
+    found
 }
 
 async fn refusals(client: &Client) -> BTreeMap<ObjectRef, String> {

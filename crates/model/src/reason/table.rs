@@ -88,9 +88,9 @@ reasons! {
             "troubleshooting.md#the-pods-do-not-start";
         OOMKilled: Warning, "ironlb pods ran out of memory.",
             "Raise or remove the memory limit in the chart values `controller.resources` and `speaker.resources`.";
-        OpenElbRunning: Error, "OpenELB is installed in the cluster. Until you migrate, ironlb only observes. After \
-             the migration, Services with OpenELB's annotation do not get new addresses.",
-            "Remove the objects listed in the message.",
+        OpenElbRunning: Error, "Parts of OpenELB are still in the cluster.",
+            "Remove the objects listed in the message, in the order of the guide. Until then, ironlb gives no new \
+             addresses to Services with OpenELB's annotation.",
             "migration-from-openelb.md";
         OtherLoadBalancer: Error, "Another load balancer also serves the Service, or has written its address.",
             "Follow the message so that only one load balancer serves the Service.", "other-load-balancers.md";
