@@ -54,11 +54,8 @@ pub struct FailoverPort {
     /// The pods for new connections, each with its own port. Empty if kube-proxy chooses, because it avoids the dead
     /// pods too.
     pub living: Vec<SocketAddr>,
-    /// The pods on dead nodes. No outage is over.
+    /// The pods on dead nodes. None of them is in `living`, and no outage is over.
     pub dead: Vec<(SocketAddr, Outage)>,
-    /// The ready pods that are avoided only because their node misses pings or may have rebooted. Each joins `living`
-    /// while it replies to clients.
-    pub suspected: Vec<SocketAddr>,
 }
 
 /// For how long a node has been dead.

@@ -196,7 +196,6 @@ fn add_choice_chain(table: &mut Table, ports: &[FailoverPort]) {
 fn reset_dead_connections(table: &mut Table, ports: &[FailoverPort]) {
     let (mut observed, mut dead) = (Vec::new(), Vec::new());
     for one in ports {
-        observed.extend(one.suspected.iter().map(|pod| pod_element(one.vip, one.port, *pod)));
         for (pod, outage) in &one.dead {
             observed.push(pod_element(one.vip, one.port, *pod));
             if *outage == Outage::Long && one.port.transport == Transport::Tcp {
@@ -208,11 +207,11 @@ fn reset_dead_connections(table: &mut Table, ports: &[FailoverPort]) {
     table.add_set(REPLYING, &FROM_POD_KEY, SetKind::Dynamic(Outage::LONG_AFTER), []);
     table.add_set("dead", &TO_POD_KEY, SetKind::Plain, dead);
 
-    // An ICMP error is no reply. Neither is a RST, which a rebooted node sends before its pods listen.
-    let [tcp_reply, udp_reply] =
-        [tcp(table.family).flags(RST, 0), Rule::new(table.family).is(Protocol, UDP)].map(|packet| {
-            packet.is(CtDirection, REPLY).in_set(&FROM_POD_KEY, "observed").remember(&FROM_POD_KEY, REPLYING)
-        });
+    // An ICMP error is no reply, and the resets of this node do not pass this hook.
+    let [tcp_reply, udp_reply] = [TCP, UDP].map(|protocol| {
+        let reply = Rule::new(table.family).is(Protocol, protocol).is(CtDirection, REPLY);
+        reply.in_set(&FROM_POD_KEY, "observed").remember(&FROM_POD_KEY, REPLYING)
+    });
     // A RST of the client passes, so that it closes the entry.
     let from_client = tcp(table.family).flags(RST, 0).is(CtDirection, ORIGINAL).in_set(&[InInterface], "external");
     let to_dead_pod = from_client.in_set(&TO_POD_KEY, "dead").not_in_set(&TO_POD_KEY, REPLYING);

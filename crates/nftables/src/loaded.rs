@@ -5,7 +5,6 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
-use ironlb_model::FailoverPort;
 use netlink_packet_core::{
     NLA_TYPE_MASK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, NetlinkBuffer, NetlinkMessage,
     NetlinkPayload, Nla as _, NlasIterator,
@@ -18,7 +17,7 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, setsockopt, socket, sockopt,
 };
 
-use crate::feature::{PROBE_PORT, PROBES, REPLYING, SLOW_SETS, pod_element};
+use crate::feature::{PROBE_PORT, PROBES, SLOW_SETS};
 use crate::rule::{Object, family_number};
 use crate::table::{Element, OBJECT_DATA, Table, listed_elements, object_name, whole_set};
 
@@ -71,18 +70,6 @@ impl LoadedTable {
         }
         self.encode(ControlMessage::BatchEnd.into(), &mut batch);
         self.exchange(&batch).map(drop)
-    }
-
-    /// Adds each [suspected pod](FailoverPort::suspected) from which this table has seen a recent reply to the living ones.
-    ///
-    /// # Errors
-    /// The table is not that of [`Feature::Pods`](crate::Feature::Pods), or the kernel has no memory.
-    pub fn add_replying_pods(&self, ports: &mut [FailoverPort]) -> io::Result<()> {
-        let replying = self.elements(REPLYING)?;
-        for FailoverPort { vip, port, living, suspected, .. } in ports {
-            living.extend(suspected.iter().filter(|pod| replying.contains(&pod_element(*vip, *port, **pod))));
-        }
-        Ok(())
     }
 
     /// The packets of a counter since the table was created. `None` if the table has no such counter.

@@ -383,7 +383,6 @@ impl RulesLoop {
         let mut plan = inputs.plan();
         plan.add_pod_failover(&inputs, &self.dead_nodes);
         self.observed_pods.spare_others(&mut plan.rules, clock::now());
-        self.tables.add_replying_pods(&mut plan.rules);
         self.chosen_pods.add_removed(&inputs, &mut plan.rules, clock::now());
         self.routing.load(&plan).await;
         self.tables.load(&mut plan.rules);
@@ -495,10 +494,10 @@ impl RulesStatus {
         for (node, outage) in nodes.iter().filter(|(node, outage)| before.get(*node) != Some(outage)) {
             match outage {
                 Outage::Over => {
-                    info!({ fields::NODE } = %node, "a node is back and may have rebooted; avoiding its pods unless they reply");
+                    info!({ fields::NODE } = %node, "a node is back and may have rebooted; avoiding its pods for up to a minute");
                 }
                 Outage::Unconfirmed => {
-                    warn!({ fields::NODE } = %node, "a node has stopped answering pings; avoiding its pods unless they reply");
+                    warn!({ fields::NODE } = %node, "a node has stopped answering pings; new connections avoid its pods");
                 }
                 Outage::Short => warn!({ fields::NODE } = %node, "a node is dead; new connections avoid its pods"),
                 Outage::Long => {

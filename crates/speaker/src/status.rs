@@ -294,14 +294,14 @@ fn pod_failover((nodes, since): &(BTreeMap<NodeName, Outage>, WallTime)) -> Cond
     for (node, outage) in nodes {
         let state = match outage {
             Outage::Short | Outage::Long => "(no answer to ARP or NDP)",
-            Outage::Unconfirmed => "(no answer to pings), except pods that reply to clients",
-            Outage::Over => "(back after an outage, perhaps a reboot), except pods that reply to clients",
+            Outage::Unconfirmed => "(no answer to pings)",
+            Outage::Over => "(back after an outage, perhaps a reboot)",
         };
         by_state.entry(state).or_default().push(node);
     }
     let parts: Vec<String> =
         by_state.into_iter().map(|(state, nodes)| format!("{} {state}", first_names(nodes.into_iter()))).collect();
-    problem(Reason::PodFailoverActive, format!("new connections avoid the pods on {}", parts.join("; and on ")), since)
+    problem(Reason::PodFailoverActive, format!("new connections avoid the pods on {}", parts.join(" and on ")), since)
 }
 
 fn unanswered_pings((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition {

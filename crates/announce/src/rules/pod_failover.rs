@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ironlb_model::{
-    Endpoints, FailoverPort, IpFamily, NamespaceName, NodeName, Outage, PodAddress, PodFailover, Port, Service,
-    ServiceId, TrafficPolicy, Transport,
+    Endpoints, FailoverPort, IpFamily, NamespaceName, NodeName, PodAddress, PodFailover, Port, Service, ServiceId,
+    TrafficPolicy, Transport,
 };
 
 use super::dead_nodes::ServiceOutages;
@@ -144,17 +144,11 @@ impl<'a> Candidate<'a> {
     /// `None` if this port needs no rule, or has no living pod.
     fn pods_of(&self, port: Port, outages: &ServiceOutages<'_>, has_moved: bool) -> Option<FailoverPort> {
         let (mut living, mut returned, mut dead) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
-        let mut suspected = BTreeSet::new();
         for (target, pod) in self.targets(port) {
-            let avoided_for = pod.node.as_ref().and_then(|node| outages.avoided.get(node));
-            if pod.ready && matches!(avoided_for, Some(Outage::Unconfirmed | Outage::Over)) {
-                suspected.insert(target);
-            }
-
             if let Some(outage) = pod.node.as_ref().and_then(|node| outages.dead.get(node)) {
                 // A pod that is not ready can still have open connections.
                 dead.insert(target, *outage);
-            } else if pod.ready && avoided_for.is_some() {
+            } else if pod.ready && pod.node.as_ref().is_some_and(|node| outages.avoided.contains_key(node)) {
                 returned.insert(target);
             } else if pod.ready {
                 living.insert(target);
@@ -172,9 +166,8 @@ impl<'a> Candidate<'a> {
         if living.is_empty() || (!chooses && dead.is_empty()) {
             return None;
         }
-        let suspected = suspected.difference(&living).copied().collect();
         let living = if chooses { living.into_iter().collect() } else { Vec::new() };
-        Some(FailoverPort { vip: self.vip, port, has_moved, living, dead: dead.into_iter().collect(), suspected })
+        Some(FailoverPort { vip: self.vip, port, has_moved, living, dead: dead.into_iter().collect() })
     }
 }
 

@@ -179,27 +179,6 @@ fn a_pod_that_replies_keeps_its_connections_and_flows() {
     }
 }
 
-#[test]
-fn a_suspected_pod_is_chosen_after_a_reply_but_not_after_a_reset() {
-    for site in sites() {
-        prepare(&site);
-        let (refused, open, pod) = (site.open(), site.open(), SocketAddr::new(site.address(1, 3), 80));
-        let port = FailoverPort { dead: Vec::new(), suspected: vec![pod], ..site.failover_port(1) };
-        let table = load(&site, port.clone());
-        let is_chosen = || {
-            let mut ports = [port.clone()];
-            table.add_replying_pods(&mut ports).unwrap();
-            ports[0].living.contains(&pod)
-        };
-
-        let reset = "type filter hook input priority 0; tcp dport 80 reject with tcp reset";
-        site.pod(1).sh(&format!("nft 'table inet rebooted {{ chain in {{ {reset}; }}; }}'"));
-        assert_eq!((echo(&refused), is_chosen()), (Err(ConnectionReset), false));
-        site.pod(1).sh("nft delete table inet rebooted");
-        crate::wait_until("the pod is chosen", || echo(&open).is_ok() && is_chosen());
-    }
-}
-
 fn udp_client(site: &Site) -> UdpSocket {
     let socket = site.client.run(|| UdpSocket::bind((site.address(0, CLIENT), 0))).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();

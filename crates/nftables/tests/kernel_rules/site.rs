@@ -161,7 +161,6 @@ impl Site {
     pub(crate) fn failover_port(&self, n: u8) -> FailoverPort {
         let pod = |host| SocketAddr::new(self.address(n, host), 80);
         FailoverPort {
-            suspected: Vec::new(),
             vip: self.vip(),
             port: Port { transport: Transport::Tcp, number: 80 },
             has_moved: false,

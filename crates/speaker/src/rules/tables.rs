@@ -38,8 +38,7 @@ pub(super) struct Tables {
     deleted: BTreeMap<IpFamily, DeadFlows>,
     /// Until the next check.
     deletions_left: u8,
-    /// True if the next check must load the rules, to repeat a deletion or to see which pods reply.
-    is_load_pending: bool,
+    is_deletion_pending: bool,
     sysctls: BTreeMap<String, String>,
     /// A vip of each family.
     probed: Vec<IpAddr>,
@@ -55,25 +54,12 @@ impl Tables {
             all: BTreeMap::new(),
             deleted: BTreeMap::new(),
             deletions_left: DELETIONS,
-            is_load_pending: false,
+            is_deletion_pending: false,
             sysctls: sysctls(),
             probed: Vec::new(),
             dropped_probes: 0,
             backoff: Backoff::new(RETRIES[0], RETRIES[1]),
             retry_at: None,
-        }
-    }
-
-    /// Lets new connections use the suspected pods that reply, so that the other pods do not get their load.
-    pub(super) fn add_replying_pods(&mut self, rules: &mut BTreeMap<IpFamily, Rules>) {
-        for (family, rules) in rules {
-            let Some(failover) = &mut rules.pod_failover else { continue };
-            self.is_load_pending |= failover.ports.iter().any(|port| !port.suspected.is_empty());
-            if let Some(Ok(table)) = self.all.get(&(Feature::Pods, *family))
-                && let Err(error) = table.add_replying_pods(&mut failover.ports)
-            {
-                warn!({ fields::ERROR } = %error, "cannot read which pods reply; trying again");
-            }
         }
     }
 
@@ -102,11 +88,11 @@ impl Tables {
             let all = DeadFlows::new(*family, ports.unwrap_or_default(), &rules.removed_pods);
             let flows = table.map_or_else(|| Ok(all.clone()), |table| all.without_replying_pods(table));
             let Some(flows) = log_failure(flows) else {
-                self.is_load_pending = true;
+                self.is_deletion_pending = true;
                 continue;
             };
             // A pod that replies now may stop.
-            self.is_load_pending |= flows != all;
+            self.is_deletion_pending |= flows != all;
 
             let deleted = before.remove(family).unwrap_or_else(|| DeadFlows::new(*family, &[], &[]));
             let is_done = deleted.includes(&flows);
@@ -115,7 +101,7 @@ impl Tables {
             if is_done || (must_try && delete(&flows)) {
                 self.deleted.insert(*family, flows);
             } else {
-                self.is_load_pending = true;
+                self.is_deletion_pending = true;
             }
         }
         self.deletions_left -= u8::from(has_tried);
@@ -185,9 +171,9 @@ impl Tables {
         self.dropped_probes = if is_dropped { self.dropped_probes.saturating_add(1) } else { 0 };
 
         self.deletions_left = DELETIONS;
-        let is_load_due = std::mem::take(&mut self.is_load_pending);
+        let is_deletion_due = std::mem::take(&mut self.is_deletion_pending);
 
-        is_retry_due || is_load_due || have_sysctls_changed || was_blocked != self.is_blocked()
+        is_retry_due || is_deletion_due || have_sysctls_changed || was_blocked != self.is_blocked()
     }
 
     /// True if the probe for this vip is dropped.

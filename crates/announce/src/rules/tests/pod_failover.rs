@@ -150,10 +150,7 @@ impl Failure {
 fn a_dead_node_is_avoided_at_once_and_its_connections_end_after_ten_seconds() {
     let mut failure = Failure::new(3);
     let (living, dead) = (vec![pod(0, 8080), pod(1, 8080)], vec![(pod(2, 8080), Short)]);
-    assert_eq!(
-        failure.ports(),
-        [FailoverPort { vip: vip(0), port: HTTP, has_moved: false, living, dead, suspected: Vec::new() }]
-    );
+    assert_eq!(failure.ports(), [FailoverPort { vip: vip(0), port: HTTP, has_moved: false, living, dead }]);
     assert_eq!([failure.dead.take_new_death(), failure.dead.take_new_death()], [true, false]);
     assert_eq!(
         [failure.after(10_900), failure.after(200), failure.after(600_000)],

@@ -48,11 +48,7 @@ fn a_silent_node_is_avoided_within_a_second_and_its_connections_never_end() {
         [None, Some(Unconfirmed), Some(Unconfirmed)]
     );
     assert_eq!(failure.ports()[0].living, [0, 1, 3, 4].map(|node| pod(node, 8080)));
-    assert_eq!(failure.ports()[0].suspected, [pod(2, 8080)]);
     assert_eq!(failure.probes, []);
-
-    failure.answering.insert(node_address(2));
-    assert_eq!((failure.avoided_after(5000), &failure.ports()[0].suspected), (names(&[2]), &vec![pod(2, 8080)]));
 }
 
 #[test]
