@@ -107,7 +107,7 @@ struct EipFacts {
     /// True if this node has a session in which the vips may be advertised.
     has_session: bool,
     /// For each router to which this node advertises the vips: the other nodes that can advertise the vips to that
-    /// router. Empty without [`Inputs::routers`].
+    /// router.
     served_by: Vec<NodeSet>,
     /// The better nodes that can advertise the vips to at least one router.
     better_with_session: NodeSet,
@@ -123,8 +123,7 @@ struct Inputs<'a> {
     better: NodeSet,
     /// While this node is booting or returning: the nodes that advertise vips in its place.
     stand_ins: NodeSet,
-    /// The routers of this node; `None` if `better` and `stand_ins` are empty.
-    routers: Option<Routers<'a>>,
+    routers: Routers<'a>,
     of_rack: NodeSet,
     /// The nodes that lack a session that this node has, and are not booting.
     without_session: NodeSet,
@@ -144,10 +143,9 @@ impl<'a> Inputs<'a> {
         let delays_routes = memory.boot.is_some() || view.is_returning;
         let working = NodeSet::filtered(nodes, |n| candidates.is_working(n));
         let stand_ins = if delays_routes { working.overlap(&candidates.with_proxy) } else { None };
-        let may_rely_on_others = !better.is_empty() || stand_ins.is_some();
 
         Self {
-            routers: may_rely_on_others.then(|| Routers::new(snapshot, candidates, sessions)),
+            routers: Routers::new(snapshot, candidates, sessions),
             better,
             stand_ins: stand_ins.unwrap_or_else(|| candidates.index.none()),
             without_session: nodes_without_session(snapshot, candidates, sessions),
@@ -163,9 +161,7 @@ impl<'a> Inputs<'a> {
     fn eip_facts(&self, eip: &Eip, family: IpFamily) -> EipFacts {
         let Self { view, candidates, .. } = *self;
         let has_session = self.sessions.keys().any(|peer| eip.routes.allows(peer));
-        let Some(routers) = &self.routers else {
-            return EipFacts { has_session, served_by: Vec::new(), better_with_session: candidates.index.none() };
-        };
+        let routers = &self.routers;
 
         let mut better_with_session = routers.nodes_with_session(eip, family, candidates);
         better_with_session.intersect(&self.better);
@@ -191,7 +187,7 @@ impl<'a> Inputs<'a> {
         let kept_until = match judgment.why_withheld() {
             None => None,
             Some(cause @ WithholdCause::NoLocalEndpoint { .. }) => {
-                Some(self.end_of_kept_route(vip, &judgment.nodes).ok_or(cause)?)
+                Some(self.end_of_kept_route(vip, &judgment.nodes, &facts.served_by).ok_or(cause)?)
             }
             Some(cause) => return Err(cause),
         };
@@ -227,7 +223,7 @@ impl<'a> Inputs<'a> {
     }
 
     /// Until when this node keeps its route for a terminating pod, because `successors` may still wait for kube-proxy.
-    fn end_of_kept_route(&self, vip: &Vip<'_>, successors: &NodeSet) -> Option<Timestamp> {
+    fn end_of_kept_route(&self, vip: &Vip<'_>, successors: &NodeSet, served_by: &[NodeSet]) -> Option<Timestamp> {
         let own = &self.view.node;
         if !vip.holders.is_replaced_on(own) || !self.memory.advertised.contains(&vip.address) {
             return None;
@@ -236,7 +232,12 @@ impl<'a> Inputs<'a> {
         if !successors.iter().all(|n| vip.holders.can_stand_in(own, self.candidates.nodes[n].name)) {
             return None;
         }
-        let end = self.memory.kept_for_pods.get(&vip.address).copied().unwrap_or(self.now + LONGEST_WAIT);
+
+        // A router without a session to a successor may reach it only by a default route, which loses against any route
+        // to the vip. Its clients must leave this node before the pod ends.
+        let do_all_routers_switch = served_by.iter().all(|others| others.overlap(successors).is_some());
+        let limit = if do_all_routers_switch { LONGEST_WAIT } else { SHUTDOWN_WAIT };
+        let end = self.memory.kept_for_pods.get(&vip.address).copied().unwrap_or(self.now + limit);
         (end > self.now).then_some(end)
     }
 

@@ -101,3 +101,9 @@ fn the_new_node_waits_for_kube_proxy_while_the_old_pod_serves() {
         assert_eq!(end_of_wait(&site, view(1, 2), &mut Memory::default(), Some(ProxyAnswer::NotYet)), 60);
     }
 }
+
+#[test]
+fn a_router_without_a_session_to_the_new_node_has_the_kept_route_only_briefly() {
+    let (site, mut memory) = moved(|site| establish(site, 1, &[]));
+    assert_eq!([1, 5, 6].map(|second| prepends(&site, &mut memory, second)), [vec![6], vec![6], vec![]]);
+}
