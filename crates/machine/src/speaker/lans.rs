@@ -177,13 +177,10 @@ impl Speaker {
         for (interface, lan) in &mut self.lans {
             let mut candidacies = claimable.remove(interface).unwrap_or_default();
             // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the
-            // vip free. If hellos have stopped, the next one may be dead. So an owner that serves the oldest Service of
-            // a shared vip goes on.
+            // vip free. But the next one may be dead or cut off, so an owner that serves the oldest Service of a shared
+            // vip goes on.
             if lan.members().lack_hellos() {
-                let may_be_last = lan.members().lost().next().is_some();
-                candidacies.retain(|vip, _| {
-                    !lacks_local_endpoint(*vip, decided) || (may_be_last && decided.last_resort.contains(vip))
-                });
+                candidacies.retain(|vip, _| !lacks_local_endpoint(*vip, decided) || decided.last_resort.contains(vip));
             }
 
             let election = Election {

@@ -138,14 +138,15 @@ fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
 }
 
-/// True while the report of a speaker that no longer runs is valid, and another speaker has never heard any node. That
-/// speaker cannot tell this from a LAN that drops hellos, so it leaves a shared vip to the node that has all pods.
-fn waits_for_unheard_node(cluster: &Cluster) -> bool {
-    let has_report = |node: u32| cluster.site.speakers.get(&site::node_name(node)).is_some_and(|report| report.ready);
-    let mut decisions = cluster.decisions().map(|(_, decision)| decision);
-    cluster.has_api_server
-        && cluster.all().any(|node| !cluster.is_running(node) && has_report(node))
-        && decisions.any(|one| one.lost.is_empty() && one.heard.values().all(|nodes| nodes.is_empty()))
+/// True if a node with a ready pod of the later Service has lost its cluster link, and sends hellos on its other LAN. It
+/// cannot report the loss, so a shared vip is offered to it until its pods are no longer ready.
+fn is_offered_to_unplugged_node(cluster: &Cluster, vip: IpAddr) -> bool {
+    let Some(endpoints) = later_service(cluster, vip).and_then(|later| cluster.site.endpoints.get(&later.id)) else {
+        return false;
+    };
+    let mut with_pod = cluster.all().filter(|node| endpoints.usable_on(&site::node_name(*node), IpFamily::V4));
+    lan_of(vip) == CLUSTER
+        && with_pod.any(|node| cluster.node(node).is_unplugged[CLUSTER] && cluster.node(node).has_front)
 }
 
 /// Layer 2: a client gets an answer, and only from nodes that serve it.
@@ -162,9 +163,6 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
         cluster.answering(lan, vip).chain(slow).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect();
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
-        if later_service(cluster, vip).is_some() && waits_for_unheard_node(cluster) {
-            return Some(("no node answers before a report expires".to_owned(), EXPIRED));
-        }
         let has_old_objects = cluster.all().any(is_behind);
         let limit = if has_old_objects {
             CUT_OFF
@@ -186,10 +184,13 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
         () if sees_lost_carrier(cluster, node, vip) && !past.had_api_outage => Some(NOTICED),
         // Such an owner may still serve, so no drained node replaces it.
         () if !cluster.reaches_api_server(node) => is_servable(cluster, vip, |_| lan, false).then_some(CUT_OFF),
+        () if is_offered_to_unplugged_node(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
         () => (!cluster.network.has_cut(node)).then_some(AT_ONCE),
     };
     let mut failing = owners.into_iter().filter(|node| !serves(cluster, *node, vip));
-    failing.find_map(|node| Some((format!("n{node} answers and does not serve"), limit(node)?)))
+    // Each text is timed separately, so the short limit starts when the offer ends.
+    let cause = if is_offered_to_unplugged_node(cluster, vip) { " during a failed handover" } else { "" };
+    failing.find_map(|node| Some((format!("n{node} answers and does not serve{cause}"), limit(node)?)))
 }
 
 /// Layer 2: the only node with a lossy link does not answer, if it has two other nodes to probe.

@@ -218,9 +218,12 @@ impl Run {
             self.unmuted_at[lan] = Some(self.cluster.millis());
         }
         // If the only neighbor of a new speaker loses power before its next hello, the speaker never learns that it is
-        // heard. So it waits as if it could not send.
+        // heard. So it waits as if it could not send. A speaker that pauses at that moment does the same.
         let now = self.cluster.millis();
-        if matches!(fault, Fault::Power(_, false)) && self.started_at.is_some_and(|at| now - at < 100) {
+        let has_paused_speaker = self.cluster.nodes.iter().any(|node| node.waits_for_cpu);
+        if matches!(fault, Fault::Power(_, false))
+            && (has_paused_speaker || self.started_at.is_some_and(|at| now - at < 100))
+        {
             self.unmuted_at = [Some(now); 2];
         }
         if matches!(fault, Fault::Power(_, true) | Fault::Start(_)) {
@@ -314,6 +317,14 @@ fn random_faults_do_not_break_the_promise() {
     proptest!(ProptestConfig { cases: 8 * config().cases, ..config() }, |(seed: u64)| {
         random_faults(seed, Bug::None).map_err(TestCaseError::fail)?;
     });
+}
+
+/// The only node with the pods of both Services has lost its speaker, or its switch port drops frames.
+#[test]
+fn a_new_speaker_that_hears_no_node_serves_the_oldest_service_of_a_shared_vip() {
+    for seed in [902_198_097_029_953_610, 4_924_244_448_764_169_759, 5_175_939_262_099_650_226] {
+        random_faults(seed, Bug::None).unwrap_or_else(|log| panic!("{log}"));
+    }
 }
 
 /// A restart changes no route. A drained node first withdraws the routes that other nodes have, and leaves the others
