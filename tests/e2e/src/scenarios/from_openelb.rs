@@ -105,6 +105,9 @@ async fn openelb_returns(guide: &Guide<'_>) -> Result<()> {
     let words: Vec<&str> = uninstall.split_whitespace().skip(1).collect();
     cluster.site.helm(&words).await?;
     owner::no_answer(cluster, vip(91)).await?;
+    guide.shows("give the Services back to it", &["six-plain"]).await?;
+    let service = ns.kubectl(&["get", "service", "six-plain", "-o", "yaml"]).await?;
+    ensure!(service.contains("finalizer.lb.kubesphere.io") && !service.contains("ironlb.io/"), "{service}");
     let before = versions(ns).await?;
     release::install(cluster).await?;
     observes(ns, &before).await?;
