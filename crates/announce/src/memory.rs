@@ -34,7 +34,7 @@ pub struct Memory {
     pub advertised: BTreeSet<IpAddr>,
     /// The vips that this node will withdraw, each with the time.
     pub leaving: BTreeMap<IpAddr, Timestamp>,
-    /// The same for the routes that this node keeps for a terminating pod. They are not in `leaving`.
+    /// When this node withdraws each route that it keeps for a terminating pod. These vips are not in `leaving`.
     pub kept_for_pods: BTreeMap<IpAddr, Timestamp>,
     /// When this speaker first saw each NotReady node in that state.
     pub not_ready_since: BTreeMap<NodeName, Timestamp>,

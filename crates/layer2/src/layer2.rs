@@ -42,7 +42,7 @@ pub enum StartError {
     Interfaces(#[from] ReadError),
 }
 
-/// The next call of [`Layer2::set`] tries again.
+/// The thread of an interface did not start, and the next call of [`Layer2::set`] tries again.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot start the ARP/NDP responder on {interface}")]
 pub struct SetError {

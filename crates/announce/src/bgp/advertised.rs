@@ -233,8 +233,8 @@ impl<'a> Inputs<'a> {
             return None;
         }
 
-        // A router without a session to a successor may reach it only by a default route, which loses against any route
-        // to the vip. Its clients must leave this node before the pod ends.
+        // A router without a session to a node with a ready pod may reach that pod only by its default route. The longest
+        // prefix wins regardless of preference, so this node must withdraw its route before its own pod ends.
         let do_all_routers_switch = served_by.iter().all(|others| others.overlap(successors).is_some());
         let limit = if do_all_routers_switch { LONGEST_WAIT } else { SHUTDOWN_WAIT };
         let end = self.memory.kept_for_pods.get(&vip.address).copied().unwrap_or(self.now + limit);

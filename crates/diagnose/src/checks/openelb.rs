@@ -46,7 +46,7 @@ impl Step {
         }
     }
 
-    /// True if a correct migration has this finding before this step. Its usual fix would mislead.
+    /// True if the finding is normal until this step is done, so that the user must not try to fix it.
     fn expects(self, finding: &ObjectFinding) -> bool {
         use Reason::*;
         match (self, finding.reason) {

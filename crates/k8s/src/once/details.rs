@@ -38,7 +38,7 @@ pub struct Details {
     /// The last Event about a failed write, by object. Empty if each has its status, or if the Events cannot be
     /// read.
     pub refusals: BTreeMap<ObjectRef, String>,
-    /// The name of OpenELB's speaker pod on each node. Empty if these pods cannot be read.
+    /// OpenELB's speaker pod on each node, as `namespace/name`. Empty if these pods cannot be read.
     pub openelb_pods: BTreeMap<NodeName, String>,
 }
 
