@@ -12,7 +12,9 @@ use ironlb_lab::wait_for;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 
-use crate::cluster::PATIENCE;
+use super::connections;
+use crate::cluster::{CLIENT, PATIENCE};
+use crate::long_connection::BusyConnections;
 use crate::namespace::{SCENARIO as LABEL, TestNamespace};
 use crate::page::Page;
 use crate::release::{self, IMAGE, NAMESPACE, RELEASE, checkout};
@@ -24,7 +26,7 @@ use crate::{owner, web};
 /// The cluster has no ironlb at first.
 pub const SCENARIO: Scenario = Scenario {
     name: "take-over",
-    shows: "while OpenELB runs, ironlb changes nothing, answers nothing, and lists the objects to remove; after the commands of the guide, ironlb serves all Services, and no address has changed; a tenant's Deployment with OpenELB's name does not count; OpenELB withdraws no address after the take-over, and the way back works",
+    shows: "while OpenELB runs, ironlb changes nothing, answers nothing, and lists the objects to remove; after the commands of the guide, ironlb serves all Services, no address has changed, and no open connection was reset; a tenant's Deployment with OpenELB's name does not count; OpenELB withdraws no address after the take-over, and the rollback works",
     first_address: 91,
     run: |ns| Box::pin(run(ns)),
 };
@@ -35,21 +37,23 @@ const OPENELB: &str = "load-balancers";
 /// The kinds that OpenELB sets finalizers on.
 const KINDS: &str = "eips.network.kubesphere.io,bgpconfs.network.kubesphere.io,bgppeers.network.kubesphere.io";
 
-/// Layer 2 vips of both versions.
-const VIPS: [u8; 7] = [91, 92, 93, 101, 102, 104, 106];
+/// Layer 2 vips of both versions for which nobody answers before the switch.
+const VIPS: [u8; 3] = [91, 93, 104];
+
+/// The other Layer 2 vips, each with the node on which the stand-in for OpenELB answers.
+const ANSWERED: [(u8, &str); 4] = [(92, "n1"), (102, "n1"), (101, "n2"), (106, "n2")];
 
 /// The chart values of the guide.
 pub const VALUES: &str = "serviceSelection=annotated,monitoring.openelbMetrics=true";
-
-const EMPTY_OPENELB: [&str; 5] = ["create", "deployment", "openelb-controller", "--image=none", "--replicas=0"];
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     create_state(ns).await?;
     // A tenant's Deployment. It stays until the end.
-    ns.kubectl(&EMPTY_OPENELB).await?;
+    ns.kubectl(&["create", "deployment", "openelb-controller", "--image=none", "--replicas=0"]).await?;
     let history = ServiceHistory::open(ns).await?;
     let before = versions(ns).await?;
+    let open = open_connections(ns).await?;
 
     release::install(ns.cluster()).await?;
     let event = openelb_event(ns, |text| text.contains("openelb-manager")).await?;
@@ -70,40 +74,80 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     guide.check_both().await?;
 
     // The speakers last. Each remaining object of OpenELB keeps ironlb passive.
-    let removal: Vec<&str> = guide.page.shell_after("delete these objects, in this order:")?.lines().collect();
-    let [webhooks, deployments, speakers] = removal[..] else { bail!("not three commands: {removal:#?}") };
+    let removal: Vec<&str> = guide.page.shell_after("but keep the pods of the speakers:")?.lines().collect();
+    let [webhooks, controller, speakers] = removal[..] else { bail!("not three commands: {removal:#?}") };
     guide.run(webhooks).await?;
-    guide.run(deployments).await?;
-    site.kubectl(&["--namespace", OPENELB, "delete", "daemonset", "openelb-keepalive-vip"]).await?;
+    guide.run(controller).await?;
+    guide.run("kubectl -n openelb-system delete deployment/openelb-manager daemonset/openelb-keepalive-vip").await?;
     openelb_event(ns, |text| text.contains("remove DaemonSet load-balancers/openelb-speaker (")).await?;
     observes(ns, &before).await?;
+    for node in site.nodes() {
+        connections::reports(ns, node.name(), |status| status.families.iter().flatten().next().is_some()).await?;
+    }
     guide.run(speakers).await?;
 
     let removed = Instant::now();
     owner::first_answer(ns.cluster(), vip(91)).await?;
     println!("    first answer {:.1?} after the removal of OpenELB", removed.elapsed());
+    guide.shows("delete the pods one at a time:", &["openelb-speaker"]).await?;
+    change_stand_in(ns, "delete").await?;
+    connections_have_survived(ns, open).await?;
     taken_over(ns, &history).await?;
-    println!("    ironlb serves everything after {:.1?}", removed.elapsed());
     guide.check_after().await?;
     openelb_returns(&guide).await?;
     objects_can_be_deleted(ns, &history).await?;
     guide.remove_rest().await
 }
 
+/// Adds or deletes the stand-in for OpenELB's ARP replies. Linux answers for a local route, and as with OpenELB, no
+/// interface has the address.
+async fn change_stand_in(ns: &TestNamespace<'_>, action: &str) -> Result<()> {
+    for (last, node) in ANSWERED {
+        let route = ["ip", "route", action, "local", &vip(last).to_string(), "dev", "lo"];
+        ns.cluster().site.netns(node).exec(&route).await?;
+    }
+    Ok(())
+}
+
+async fn open_connections(ns: &TestNamespace<'_>) -> Result<BusyConnections> {
+    change_stand_in(ns, "add").await?;
+    let client = ns.cluster().site.netns(CLIENT);
+    let mut open = BusyConnections::default();
+    for (last, _) in ANSWERED {
+        connections::connecting_gives(&client, (vip(last), 80).into(), Ok(())).await?;
+        open.open(&client, &[vip(last).into()], 3)?;
+    }
+    Ok(open)
+}
+
+async fn connections_have_survived(ns: &TestNamespace<'_>, open: BusyConnections) -> Result<()> {
+    let mut moved = 0;
+    for (last, node) in ANSWERED {
+        moved += usize::from(owner::of(ns.cluster(), vip(last)).await?.name() != node);
+    }
+    ensure!(moved > 0, "ironlb has chosen the stand-in's node for each vip, so no connection was at risk");
+    // The last reply that the client has seen may be from the stand-in.
+    ns.cluster().site.netns(CLIENT).exec(&["ip", "neighbor", "flush", "all"]).await?;
+    let broken = open.broken(PATIENCE).await;
+    ns.print(&format!("{moved} vips moved; {} of {} open connections failed", broken.len(), open.count()));
+    ensure!(broken.is_empty(), "{broken:#?}");
+    Ok(())
+}
+
 /// OpenELB is installed again. Controllers and speakers that start afterwards serve, and those of a new installation
 /// wait.
 async fn openelb_returns(guide: &Guide<'_>) -> Result<()> {
     let (ns, cluster) = (guide.ns, guide.ns.cluster());
-    cluster.site.kubectl(&[["--namespace", OPENELB].as_slice(), &EMPTY_OPENELB].concat()).await?;
+    guide.run("helm install openelb openelb/openelb -n openelb-system --skip-crds --set speaker.layer2=true").await?;
+    guide.shows("With Helm, save its version and values:", &[]).await?;
     cluster.site.kubectl(&["--namespace", NAMESPACE, "delete", "pods", "--all"]).await?;
     release::wait_until_ready(cluster).await?;
     let fits = |text: &str| text.contains("remove Deployment load-balancers/openelb-controller,");
     events(ns, "six-layer2", "OpenElbRunning", fits).await?;
     owner::of(cluster, vip(91)).await?;
 
-    let uninstall = guide.page.shell_after("## Roll back")?.lines().next().context("no command")?;
-    let words: Vec<&str> = uninstall.split_whitespace().skip(1).collect();
-    cluster.site.helm(&words).await?;
+    guide.shows("uninstall its release", &[]).await?;
+    guide.run(&guide.page.shell_after("Then replace ironlb with OpenELB.")?.replace("VERSION", "0.6.1")).await?;
     owner::no_answer(cluster, vip(91)).await?;
     guide.shows("give the Services back to it", &["six-plain"]).await?;
     let service = ns.kubectl(&["get", "service", "six-plain", "-o", "yaml"]).await?;
@@ -111,11 +155,11 @@ async fn openelb_returns(guide: &Guide<'_>) -> Result<()> {
     let before = versions(ns).await?;
     release::install(cluster).await?;
     observes(ns, &before).await?;
-    guide.run("kubectl --namespace openelb-system delete deployment openelb-controller").await?;
+    guide.shows("delete these objects, in this order:", &["openelb-controller"]).await?;
     owner::first_answer(cluster, vip(91)).await.map(drop)
 }
 
-/// Runs the commands of docs/migration-from-openelb.md. Only the namespace is replaced.
+/// Runs the commands of docs/migration-from-openelb.md. Only OpenELB's namespace and chart are replaced.
 struct Guide<'a> {
     page: Page,
     ns: &'a TestNamespace<'a>,
@@ -128,7 +172,8 @@ impl<'a> Guide<'a> {
     }
 
     async fn run(&self, commands: &str) -> Result<String> {
-        let commands = commands.replace("openelb-system", OPENELB);
+        let chart = format!("'{}'", checkout("tests/e2e/fixtures/openelb/chart").display());
+        let commands = commands.replace("openelb-system", OPENELB).replace("openelb/openelb", &chart);
         self.ns.cluster().site.shell(&self.directory, &commands).await
     }
 
@@ -204,7 +249,7 @@ impl<'a> Guide<'a> {
 /// Creates the objects that OpenELB leaves.
 async fn create_state(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
-    site.apply(&fixture("crds.yaml")?).await?;
+    site.apply(&fixture("chart/crds/crds.yaml")?).await?;
     site.kubectl(&["wait", "--for=condition=Established", "crd", "--all", "--timeout=10m"]).await?;
     wait_for(PATIENCE, "the older version of the Eip to be served", || async {
         site.apply(&fixture("eip-v1alpha1.yaml")?).await.map(Some)
