@@ -1,6 +1,7 @@
 //! The control plane: certificates, etcd, API server, controller manager and scheduler.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -11,7 +12,7 @@ use crate::daemon::Daemon;
 use crate::pki::Authority;
 use crate::place::Place;
 use crate::sandbox::SITE_DIRECTORY;
-use crate::spec::{Address, SERVICE_NETWORKS, SiteSpec};
+use crate::spec::{Address, SiteSpec};
 
 /// The directory of kubeconfigs, keys and certificates.
 pub(crate) fn pki_directory() -> PathBuf {
@@ -66,7 +67,7 @@ impl ControlPlane {
                 format!(
                     "--etcd-servers https://127.0.0.1:2379 --etcd-cafile {pki}/ca.crt
                      --etcd-certfile {pki}/etcd-client.crt --etcd-keyfile {pki}/etcd-client.key
-                     --bind-address :: --secure-port 6443 --advertise-address {} --service-cluster-ip-range {SERVICE_NETWORKS}
+                     --bind-address :: --secure-port 6443 --advertise-address {} --service-cluster-ip-range {}
                      --tls-cert-file {pki}/apiserver.crt --tls-private-key-file {pki}/apiserver.key
                      --client-ca-file {pki}/ca.crt --kubelet-certificate-authority {pki}/ca.crt
                      --kubelet-client-certificate {pki}/kubelet-client.crt --kubelet-client-key {pki}/kubelet-client.key
@@ -75,7 +76,7 @@ impl ControlPlane {
                      --service-account-key-file {pki}/tokens.pub --service-account-signing-key-file {pki}/tokens.key
                      --authorization-mode Node,RBAC --enable-admission-plugins NodeRestriction --allow-privileged
                      --profiling=false",
-                    host.v4
+spec.families.first(host.v4, host.v6), spec.families.service_networks()
                 ),
             ),
             // With the default of 20 requests per second, the controllers need 4 s to get their tokens.
@@ -110,7 +111,7 @@ fn certify(spec: &SiteSpec, authority: &Authority) -> Result<()> {
     authority.certify("etcd", "etcd", None, &["127.0.0.1"])?;
     authority.certify("etcd-client", "kube-apiserver-etcd-client", None, &[])?;
     authority.token_key("tokens")?;
-    let server = format!("https://{v4}:6443");
+    let server = format!("https://{}", SocketAddr::new(spec.families.first(host.v4, host.v6), 6443));
     authority.kubeconfig(ADMIN, "lab-admin", Some("system:masters"), &server)?;
     authority.kubeconfig("controller-manager", "system:kube-controller-manager", None, &server)?;
     authority.kubeconfig("scheduler", "system:kube-scheduler", None, &server)?;

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail};
 
 use crate::netns::{CONTROL_PLANE, NIC, Netns, SECOND_NIC, SWITCH};
-use crate::spec::{Address, RouterClient};
+use crate::spec::{Address, Families, RouterClient};
 
 /// Creates the switch and connects the hosts.
 pub(crate) fn build(hosts: &[Address]) -> Result<()> {
@@ -80,6 +80,10 @@ pub(crate) fn attach(host: &Address, all: &[Address]) -> Result<()> {
         if let Some((v4, v6)) = other.networks() {
             writeln!(lines, "route add {v4} via {}\nroute add {v6} via {}", other.v4, other.v6)?;
         }
+    }
+    if host.families == Families::Ipv6Only {
+        // The kernel removes the IPv4 routes with it.
+        writeln!(lines, "address delete {}/24 dev {NIC}", host.v4)?;
     }
     if is_sandbox {
         run("ip", &["-batch", "-"], &lines)?

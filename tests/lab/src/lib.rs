@@ -63,5 +63,5 @@ pub use node::Node;
 pub use router::{Bfd, BfdPeer, Neighbor, Router, RouterConfig, Software};
 pub use sandbox::{Lifetime, Sandbox};
 pub use site::Site;
-pub use spec::{ProxyMode, RouterSpec, SiteSpec};
+pub use spec::{Families, ProxyMode, RouterSpec, SiteSpec};
 pub use wait::{PATIENCE, wait_for};

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand};
 use ironlb_lab::sandbox::{self, State};
-use ironlb_lab::{Lifetime, ProxyMode, Site, SiteSpec, visit};
+use ironlb_lab::{Families, Lifetime, ProxyMode, Site, SiteSpec, visit};
 
 /// A site with a real Kubernetes cluster on this machine, in namespaces of its own. Needs root.
 #[derive(Debug, Parser)]
@@ -49,6 +49,9 @@ struct Up {
     /// How kube-proxy programs the kernel.
     #[arg(long, value_enum, default_value_t = ProxyMode::Nftables)]
     proxy_mode: ProxyMode,
+    /// The IP families of nodes, pods and Services.
+    #[arg(long, value_enum, default_value_t = Families::Ipv4First)]
+    families: Families,
     /// Leave the site up and return.
     #[arg(long)]
     keep: bool,
@@ -88,7 +91,7 @@ fn main() -> Result<ExitCode> {
 
 fn bring_up(up: &Up) -> Result<ExitCode> {
     let sandbox = sandbox::enter(if up.keep { Lifetime::UntilTakenDown } else { Lifetime::OfTheCommand })?;
-    let spec = SiteSpec::new(up.nodes).clients(up.clients).proxy_mode(up.proxy_mode);
+    let spec = SiteSpec::new(up.nodes).clients(up.clients).proxy_mode(up.proxy_mode).families(up.families);
     tokio::runtime::Runtime::new()?.block_on(async {
         let site = Site::up(&sandbox, spec).await?;
         print!("{}", site.kubectl(&["get", "nodes", "-o", "wide"]).await?);

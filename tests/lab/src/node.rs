@@ -64,9 +64,8 @@ impl Node {
                 "kubelet",
                 format!(
                     "--config {directory}/kubelet.json --kubeconfig {pki}/{name}.conf
-                     --hostname-override {name} --node-ip {},{} {}",
-                    address.v4,
-                    address.v6,
+                     --hostname-override {name} --node-ip {} {}",
+                    spec.families.select(address.v4.to_string(), address.v6.to_string()).join(","),
                     config::old_kubelet_arguments(minor_version)
                 ),
             ),

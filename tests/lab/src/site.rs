@@ -8,7 +8,7 @@ pub(crate) use self::commands::{tail, with_kubeconfig};
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -29,9 +29,6 @@ use crate::router::Router;
 use crate::spec::{Address, SiteSpec};
 use crate::wait::{PATIENCE, wait_for};
 use crate::{Sandbox, lan};
-
-/// The API server's Service: the first address of the Service network.
-const API_SERVICE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 96, 0, 1)), 443);
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -186,9 +183,9 @@ impl Site {
         let powered = self.nodes.iter().filter(|node| node.has_power());
         try_join_all(powered.map(|node| async {
             wait_for(PATIENCE, &format!("kube-proxy of {}", node.name()), || async {
-                let namespace = node.netns();
+                let (namespace, service) = (node.netns(), self.spec.families.api_service());
                 run_blocking(move || {
-                    namespace.run(|| TcpStream::connect_timeout(&API_SERVICE, Duration::from_millis(200)))
+                    namespace.run(|| TcpStream::connect_timeout(&service, Duration::from_millis(200)))
                 })
                 .await???;
                 Ok(Some(()))

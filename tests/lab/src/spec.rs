@@ -1,6 +1,6 @@
 //! The description of a site, and the addresses of its hosts.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use anyhow::{Result, bail};
@@ -24,6 +24,7 @@ pub struct SiteSpec {
     pub routers: Vec<RouterSpec>,
     /// How kube-proxy programs the kernel.
     pub proxy_mode: ProxyMode,
+    pub families: Families,
     /// OCI archives that each node imports before its kubelet starts. One of them must contain `SANDBOX_IMAGE`.
     pub images: Vec<PathBuf>,
 }
@@ -47,6 +48,42 @@ pub enum ProxyMode {
     Iptables,
 }
 
+/// The IP families of nodes, pods and Services. The other hosts always have both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Families {
+    Ipv4First,
+    Ipv6First,
+    Ipv6Only,
+}
+
+impl Families {
+    /// The values for the families of the cluster, in their order.
+    pub(crate) fn select<T>(self, v4: T, v6: T) -> Vec<T> {
+        match self {
+            Self::Ipv4First => vec![v4, v6],
+            Self::Ipv6First => vec![v6, v4],
+            Self::Ipv6Only => vec![v6],
+        }
+    }
+
+    pub(crate) fn first(self, v4: Ipv4Addr, v6: Ipv6Addr) -> IpAddr {
+        if self == Self::Ipv4First { v4.into() } else { v6.into() }
+    }
+
+    pub(crate) fn pod_networks(self) -> String {
+        self.select("10.244.0.0/16", "fd00:244::/32").join(",")
+    }
+
+    pub(crate) fn service_networks(self) -> String {
+        self.select("10.96.0.0/16", "fd00:96::/112").join(",")
+    }
+
+    /// The API server's Service has the first address of the first Service network.
+    pub(crate) fn api_service(self) -> SocketAddr {
+        (self.first(Ipv4Addr::new(10, 96, 0, 1), Ipv6Addr::new(0xfd00, 0x96, 0, 0, 0, 0, 0, 1)), 443).into()
+    }
+}
+
 impl SiteSpec {
     /// A site with one client and kube-proxy in nftables mode. Nodes import every `*.tar` in the directory
     /// `IRONLB_IMAGES`.
@@ -56,6 +93,7 @@ impl SiteSpec {
             clients: 1,
             routers: Vec::new(),
             proxy_mode: ProxyMode::Nftables,
+            families: Families::Ipv4First,
             images: images_from_environment(),
         }
     }
@@ -87,9 +125,15 @@ impl SiteSpec {
         self
     }
 
+    #[must_use]
+    pub fn families(mut self, families: Families) -> Self {
+        self.families = families;
+        self
+    }
+
     /// All hosts on the LAN except the control plane's.
     pub(crate) fn hosts(&self) -> Vec<Address> {
-        let nodes = (1..=self.nodes).map(Address::node);
+        let nodes = (1..=self.nodes).map(|number| Address { families: self.families, ..Address::node(number) });
         let routers = (1..).zip(&self.routers).map(|(number, router)| Address::router(number, router.client));
         nodes.chain((1..=self.clients).map(Address::client)).chain(routers).collect()
     }
@@ -126,6 +170,7 @@ pub(crate) struct Address {
     pub(crate) name: String,
     pub(crate) v4: Ipv4Addr,
     pub(crate) v6: Ipv6Addr,
+    pub(crate) families: Families,
     pub(crate) mac: String,
     /// The number of a node. It is a part of its pod networks. None for other hosts.
     pub(crate) node: Option<u8>,
@@ -176,6 +221,7 @@ impl Address {
             name,
             v4: Ipv4Addr::new(192, 168, 0, last),
             v6: Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, digits),
+            families: Families::Ipv4First,
             // A locally administered address. Its last byte equals that of the IPv4 address, so captures are readable.
             mac: format!("02:00:00:00:00:{last:02x}"),
             node: None,
@@ -199,11 +245,6 @@ impl Address {
         self.node.map(|number| (format!("10.244.{number}.0/24"), format!("fd00:244:{number}::/64")))
     }
 }
-
-/// The networks of all pods, for kube-proxy.
-pub(crate) const POD_NETWORKS: &str = "10.244.0.0/16,fd00:244::/32";
-/// The networks of the Services' cluster addresses.
-pub(crate) const SERVICE_NETWORKS: &str = "10.96.0.0/16,fd00:96::/112";
 
 #[cfg(test)]
 mod tests {

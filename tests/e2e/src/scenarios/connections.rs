@@ -178,7 +178,11 @@ async fn two_addresses(ns: &TestNamespace<'_>, name: &str) -> Result<[IpAddr; 2]
 }
 
 /// Waits until `status.forwarding` of a node's Speaker is as `wanted`.
-pub(super) async fn reports(ns: &TestNamespace<'_>, node: &str, wanted: impl Fn(&SpeakerForwarding) -> bool) -> Result<()> {
+pub(super) async fn reports(
+    ns: &TestNamespace<'_>,
+    node: &str,
+    wanted: impl Fn(&SpeakerForwarding) -> bool,
+) -> Result<()> {
     wait_for(PATIENCE, &format!("status.forwarding of {node}"), || async {
         let status = owner::speakers(ns.cluster()).await?.remove(node).and_then(|status| status.forwarding);
         ensure!(status.as_ref().is_some_and(&wanted), "it is {status:?}");

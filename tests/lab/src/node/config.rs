@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::control_plane::pki_directory;
 use crate::place::node_directory;
 use crate::realtime;
-use crate::spec::{Address, POD_NETWORKS, ProxyMode, SANDBOX_IMAGE, SiteSpec};
+use crate::spec::{Address, Families, ProxyMode, SANDBOX_IMAGE, SiteSpec};
 
 /// The directory of Debian's package containernetworking-plugins.
 const PLUGINS: &str = "/usr/lib/cni";
@@ -34,8 +34,8 @@ fn pod_network(address: &Address) -> Result<String> {
                 "type": "bridge", "bridge": "cni0", "isGateway": true, "hairpinMode": true,
                 "ipam": {
                     "type": "host-local",
-                    "ranges": [[{"subnet": v4}], [{"subnet": v6}]],
-                    "routes": [{"dst": "0.0.0.0/0"}, {"dst": "::/0"}],
+                    "ranges": address.families.select(json!([{"subnet": v4}]), json!([{"subnet": v6}])),
+                    "routes": address.families.select(json!({"dst": "0.0.0.0/0"}), json!({"dst": "::/0"})),
                 },
             },
             {"type": "portmap", "capabilities": {"portMappings": true}},
@@ -130,10 +130,17 @@ pub(super) fn proxy_arguments(spec: &SiteSpec, address: &Address, pki: &str, min
         ProxyMode::Nftables if minor_version >= 31 => "nftables",
         ProxyMode::Nftables | ProxyMode::Iptables => "iptables",
     };
+    // If the API server has an IPv6 address, kubeadm sets `bindAddress`. In a file, that implies the other two.
+    let listeners = if spec.families == Families::Ipv4First {
+        ""
+    } else {
+        "--bind-address :: --metrics-bind-address [::1]:10249 --healthz-bind-address [::]:10256"
+    };
     format!(
         "--kubeconfig {pki}/proxy.conf --hostname-override {} --proxy-mode {mode}
-         --cluster-cidr {POD_NETWORKS} --conntrack-max-per-core 0
+         --cluster-cidr {} {listeners} --conntrack-max-per-core 0
          --conntrack-tcp-timeout-established 0s --conntrack-tcp-timeout-close-wait 0s",
-        address.name
+        address.name,
+        spec.families.pod_networks()
     )
 }
