@@ -4,7 +4,7 @@
 //! Also asks now and then whether kube-proxy works at all, and with which settings.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
@@ -32,10 +32,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(250);
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Where kube-proxy says whether it works, unless its configuration names another address.
-const HEALTH: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10256);
+const HEALTH: &[SocketAddr] = &on_loopback(10256);
 
 /// Where kube-proxy reports its mode, unless its configuration names another address.
-const METRICS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10249);
+const METRICS: &[SocketAddr] = &on_loopback(10249);
 
 /// In bytes. Chosen: on k3s, `/configz` also has the configuration of the kubelet, and needs about 6 KiB.
 const LONGEST_RESPONSE: usize = 65_536;
@@ -50,6 +50,11 @@ const LAST_CHANGE: &str = "kubeproxy_sync_proxy_rules_last_queued_timestamp_seco
 /// Chosen: an upgrade of kube-proxy changes nothing.
 const BETWEEN_CHECKS: Duration = Duration::from_secs(10);
 const MISSING_ANSWERS: u32 = 3;
+
+/// kube-proxy listens on `::1` if its `bindAddress` is IPv6, as kubeadm sets it in a cluster with IPv6 first.
+const fn on_loopback(port: u16) -> [SocketAddr; 2] {
+    [SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port), SocketAddr::new(IpAddr::V6(Ipv6Addr::LOCALHOST), port)]
+}
 
 type Answers = BTreeMap<ProxyProbe, ProxyAnswer>;
 
@@ -135,10 +140,10 @@ async fn ask(mut probes: watch::Receiver<BTreeSet<ProxyProbe>>, answers: watch::
 }
 
 /// Runs until the speaker drops its end of the channel.
-async fn check(address: SocketAddr, pause: Duration, works: watch::Sender<Option<bool>>) {
+async fn check(addresses: &[SocketAddr], pause: Duration, works: watch::Sender<Option<bool>>) {
     let mut missing = 0;
     loop {
-        missing = if is_healthy(address).await { 0 } else { missing + 1 };
+        missing = if is_healthy(addresses).await { 0 } else { missing + 1 };
         if missing == 0 {
             send_if_changed(&works, Some(true));
         } else if missing >= MISSING_ANSWERS {
@@ -154,22 +159,22 @@ async fn check(address: SocketAddr, pause: Duration, works: watch::Sender<Option
 
 /// True if the proxy passes its health check. `/livez` comes first, because kube-proxy fails `/healthz` while its node
 /// is being deleted. Cilium serves only `/healthz`.
-async fn is_healthy(address: SocketAddr) -> bool {
-    match get(address, "/livez", REQUEST_TIMEOUT).await {
-        Some((404, _)) => answer_of(address).await == Some(ProxyAnswer::Serves),
+async fn is_healthy(addresses: &[SocketAddr]) -> bool {
+    match get(addresses, "/livez", REQUEST_TIMEOUT).await {
+        Some((404, _)) => answer_of(addresses).await == Some(ProxyAnswer::Serves),
         response => matches!(response, Some((200, _))),
     }
 }
 
 /// Asks each probe once.
 async fn ask_each(probes: Vec<ProxyProbe>) -> Answers {
-    let requests = stream::iter(probes).map(|probe| async move { Some((probe, answer_of(probe.address).await?)) });
+    let requests = stream::iter(probes).map(|probe| async move { Some((probe, answer_of(&[probe.address]).await?)) });
     requests.buffer_unordered(AT_ONCE).filter_map(std::future::ready).collect().await
 }
 
 /// `None` if the port gives no answer of kube-proxy. Another proxy may not listen there.
-async fn answer_of(address: SocketAddr) -> Option<ProxyAnswer> {
-    match get(address, "/healthz", REQUEST_TIMEOUT).await? {
+async fn answer_of(addresses: &[SocketAddr]) -> Option<ProxyAnswer> {
+    match get(addresses, "/healthz", REQUEST_TIMEOUT).await? {
         (200, _) => Some(ProxyAnswer::Serves),
         (503, body) if has_local_endpoints(&body) => Some(ProxyAnswer::Unhealthy),
         (503, _) => Some(ProxyAnswer::NotYet),
@@ -252,16 +257,17 @@ fn masquerade_mark(configuration: &str, mode: &str) -> Option<u32> {
 }
 
 /// The status and the start of the body. `None` without a response.
-async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
-    get_up_to(LONGEST_RESPONSE, address, path, within).await
+async fn get(addresses: &[SocketAddr], path: &str, within: Duration) -> Option<(u16, String)> {
+    get_up_to(LONGEST_RESPONSE, addresses, path, within).await
 }
 
-/// A plain connection uses no proxy, and follows no redirect.
-async fn get_up_to(bytes: usize, address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
+/// Asks the first address that accepts. A plain connection uses no proxy, and follows no redirect.
+async fn get_up_to(bytes: usize, addresses: &[SocketAddr], path: &str, within: Duration) -> Option<(u16, String)> {
     let response = async {
-        let stream = TokioIo::new(TcpStream::connect(address).await.ok()?);
+        let stream = TcpStream::connect(addresses).await.ok()?;
+        let address = stream.peer_addr().ok()?;
         let (mut sender, connection) =
-            http1::Builder::new().max_buf_size(LONGEST_RESPONSE).handshake(stream).await.ok()?;
+            http1::Builder::new().max_buf_size(LONGEST_RESPONSE).handshake(TokioIo::new(stream)).await.ok()?;
         let request = Request::get(path).header(HOST, address.to_string()).body(String::new()).ok()?;
         // The connection ends with `sender`.
         let exchange = async move { start_of(sender.send_request(request).await.ok()?, bytes).await };
@@ -372,7 +378,7 @@ mod tests {
     async fn kube_proxy_works_while_it_answers_with_200() {
         let (listener, address) = listener().await;
         let (checked, mut works) = watch::channel(None);
-        let checks = tokio::spawn(check(address, Duration::from_millis(1), checked));
+        let checks = tokio::spawn(async move { check(&[address], Duration::from_millis(1), checked).await });
         for (status, is_working) in [("200 OK", true), ("503 Service Unavailable", false), ("200 OK", true)] {
             let server = async {
                 loop {
@@ -402,7 +408,7 @@ mod tests {
             let (checked, mut works) = watch::channel(None);
             tokio::select! {
                 () = server => {}
-                () = check(address, Duration::from_millis(1), checked) => {}
+                () = check(std::slice::from_ref(&address), Duration::from_millis(1), checked) => {}
                 // On a busy machine, checks can time out before one passes.
                 found = timeout(Duration::from_mins(1), works.wait_for(|works| works.is_some_and(|works| works || !expected))) => {
                     assert_eq!(found.ok().map(|works| *works.unwrap()), Some(Some(expected)), "{livez} {healthz}");

@@ -13,14 +13,14 @@ pub(crate) enum MissingRules {
     )]
     KernelRefused(String),
     #[error(
-        "kube-proxy does not report iptables, nftables or ipvs mode on 127.0.0.1:10249, so connection draining, pod \
+        "kube-proxy does not report iptables, nftables or ipvs mode on localhost:10249, so connection draining, pod \
          failover and SYN retry are unavailable on this node; if the node runs kube-proxy, make sure that its \
-         metricsBindAddress includes 127.0.0.1:10249"
+         metricsBindAddress includes 127.0.0.1:10249 or [::1]:10249"
     )]
     UnsupportedProxy,
     #[error(
         "pod failover is unavailable on this node because kube-proxy does not report its masqueradeBit on \
-         127.0.0.1:10249/configz; if it cannot, set the chart value speaker.podFailover to false"
+         localhost:10249/configz; if it cannot, set the chart value speaker.podFailover to false"
     )]
     UnknownMasqueradeBit,
     #[error(
