@@ -48,7 +48,7 @@ const FLAGS_OF_OTHERS: [&str; 9] =
     ["accept-routes", "cascade", "disable", "lb-class", "no-deploy", "node-ip", "preserve-env", "set", "sync-policy"];
 
 /// Fields of Kubernetes' own objects that pages name.
-const KUBERNETES_FIELDS: [&str; 20] = [
+const KUBERNETES_FIELDS: [&str; 21] = [
     "spec.clusterIPs",
     "spec.externalIPs",
     "spec.externalTrafficPolicy",
@@ -60,6 +60,7 @@ const KUBERNETES_FIELDS: [&str; 20] = [
     "spec.leaseTransitions",
     "spec.loadBalancerClass",
     "spec.loadBalancerIP",
+    "spec.loadBalancerSourceRanges",
     "spec.nodeName",
     "spec.renewTime",
     "spec.replicas",

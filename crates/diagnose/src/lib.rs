@@ -42,7 +42,7 @@ pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project
 pub use explain::{Explanation, VipReport, explain};
 pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails};
 pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
-pub use service::{ServiceState, service_conditions, service_states};
+pub use service::{ServiceState, incomplete_source_ranges, service_conditions, service_states};
 pub use text::{MAX_NAMED, counted, escaped, named, needs_escape};
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ironlb_ipam::{OtherService, Overlay, ServiceVerdict, Verdict, Vip, plan, reported_conflicts};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
-use ironlb_model::{Condition, ConditionStatus, Missing, Part, Reason, Service, Snapshot};
+use ironlb_model::{Condition, ConditionStatus, IpFamily, Missing, Part, Reason, Service, Snapshot};
 
 use crate::announcers::Announcers;
 use crate::condition::condition;
@@ -39,6 +39,25 @@ fn describe_vip(vip: &Vip, service: &Service) -> String {
         text.push_str(&OtherService::new(first.clone(), service).to_string());
     }
     text
+}
+
+/// A warning if the source ranges restrict one family, and the Service has an address of a family without any range.
+///
+/// kube-proxy reads only the ranges of the address's family, and admits all clients if there are none.
+#[must_use]
+pub fn incomplete_source_ranges(service: &Service) -> Option<String> {
+    let ranges = service.source_ranges.as_deref()?;
+    if ranges.iter().any(|range| range.prefix_len() == 0) {
+        // Many charts have the default `0.0.0.0/0`, which restricts nothing.
+        return None;
+    }
+    let mut families = service.addresses().map(IpFamily::of);
+    let open = families.find(|family| ranges.iter().all(|range| IpFamily::of(range.addr()) != *family))?;
+    let (all, none) = if open == IpFamily::V4 { ("0.0.0.0/0", "127.0.0.1/32") } else { ("::/0", "::1/128") };
+    Some(format!(
+        "spec.loadBalancerSourceRanges has no {open} range, so every {open} client is admitted; add the ranges of your \
+         clients, or {none} to admit none, or {all} to admit all"
+    ))
 }
 
 /// The state of a Service now. Unlike its conditions, it is also true while the controller does not write.

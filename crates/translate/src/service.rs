@@ -21,8 +21,8 @@ use crate::{metadata, record};
 /// KiB. Chosen: the names of four Eips fit.
 pub(crate) const MAX_REQUEST: usize = 1024;
 
-/// ironlb reads this many source ranges. Later ones get no answer to `ping`. Chosen: several times the ranges of a
-/// large CDN.
+/// ironlb reads this many source ranges of each family. Later ones get no answer to `ping`. Chosen: several times the
+/// ranges of a large CDN.
 const MAX_SOURCE_RANGES: usize = 128;
 
 /// The names of ironlb and OpenELB. OpenELB was called Porter, and then PorterLB.
@@ -172,7 +172,9 @@ fn status_writer(meta: &ObjectMeta) -> Option<String> {
 
 /// The API server accepts spaces around a range.
 fn source_ranges(texts: &[String]) -> Box<[Prefix]> {
-    texts.iter().take(MAX_SOURCE_RANGES).filter_map(|text| Some(text.trim().parse::<Prefix>().ok()?.trunc())).collect()
+    let ranges = texts.iter().filter_map(|text| Some(text.trim().parse::<Prefix>().ok()?.trunc()));
+    let (v4, v6): (Vec<_>, Vec<_>) = ranges.partition(|range| range.addr().is_ipv4());
+    [v4, v6].into_iter().flat_map(|of_family| of_family.into_iter().take(MAX_SOURCE_RANGES)).collect()
 }
 
 fn cut(text: &str, bytes: usize) -> &str {

@@ -525,6 +525,7 @@ fn problems_of_eips_are_found() {
 fn problems_of_services_are_found() {
     let unowned = |status: Value| json!({"Speaker n2": {"status": {"layer2": null}}, "Speaker n1": {"status": status}});
     let withheld = |reason: &str| json!({"withheld": [{"vip": "192.0.2.100", "reason": reason, "message": "m"}]});
+    let allows = |ranges: Vec<&str>| json!({"Service web": {"spec": {"loadBalancerSourceRanges": ranges}}});
     let opts_in = |value: &str| {
         let annotations =
             json!({"lb.kubesphere.io/v1alpha1": value, "eip.openelb.kubesphere.io/v1alpha1": "no address"});
@@ -544,6 +545,8 @@ fn problems_of_services_are_found() {
         // The conditions on the Service do not count, because they may be old.
         (with_conditions("Service web", &[assigned("False", "NoFreeAddress"), announced("False", "NoEndpoints")]), ""),
         (json!({"Service other": {"spec": {"externalIPs": ["192.0.2.100"]}}}), "Error ExternalIpConflict"),
+        (allows(vec!["fd00::/64"]), "Warning SourceRangesIncomplete"),
+        (allows([vec!["fd00::/64"; 200], vec!["10.0.0.0/8"]].concat()), ""),
         (opts_in("ironlb"), "Error InvalidField"),
         (opts_in("IronLB"), "Error NotServed"),
         (opts_in("another"), "Warning ServiceIgnored"),

@@ -9,7 +9,7 @@ use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_IRONLB};
 use ironlb_model::{ObjectRef, Part, Pools, Reason, Service, Snapshot};
 
 use crate::finding::{Findings, Installation};
-use crate::service::{ServiceState, service_states};
+use crate::service::{ServiceState, incomplete_source_ranges, service_states};
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
@@ -23,6 +23,9 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         add_conditions(&state, ironlb, found);
 
         let service = &state.service;
+        if let Some(message) = incomplete_source_ranges(service) {
+            found.add(Reason::SourceRangesIncomplete, ObjectRef::Service(service.id.clone()), message);
+        }
         let mut eips = service.addresses().filter_map(|address| pools.eip_of(address, &service.id));
         if service.has_affinity && snapshot.nodes.len() > 1 && eips.any(|eip| pools.eip(eip).in_bgp()) {
             found.add(Reason::AffinityBehindEcmp, ObjectRef::Service(service.id.clone()), "");

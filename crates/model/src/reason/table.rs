@@ -94,6 +94,10 @@ reasons! {
             "migration-from-openelb.md";
         OtherLoadBalancer: Error, "Another load balancer also serves the Service, or has written its address.",
             "Follow the message so that only one load balancer serves the Service.", "other-load-balancers.md";
+        SourceRangesIncomplete: Warning, "`loadBalancerSourceRanges` has no range for one IP family of the Service, so \
+             kube-proxy admits every client of that family.",
+            "Add the ranges of that family to `spec.loadBalancerSourceRanges`.",
+            "services.md#networkpolicy-and-loadbalancersourceranges";
         OtherLoadBalancerFound: Warning, "Another load balancer serves Services without a class, so ironlb would not \
              assign addresses to them.",
             "Follow the message so that only one load balancer serves each Service.",

@@ -1,10 +1,12 @@
-//! Events for the mistakes in a Service that no condition shows: an ignored annotation, or a failed attempt to opt in.
+//! Events for the mistakes in a Service that no condition shows: an ignored annotation, incomplete source ranges, or
+//! a failed attempt to opt in.
 //!
 //! An Event expires, so it is repeated.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ironlb_diagnose::incomplete_source_ranges;
 use ironlb_ipam::{Plan, ServiceVerdict, how_to_opt_in};
 use ironlb_model::{Event, EventType, Issue, IssueReason, ObjectRef, Reason, ServiceId, Snapshot, Timestamp};
 
@@ -83,6 +85,10 @@ fn warning(entry: &ServiceVerdict, ignored: Option<&Issue>, snapshot: &Snapshot)
         let message = format!("ironlb does not serve this Service, because {}", how_to_opt_in(service, why, snapshot)?);
         return Some(event(service, EventType::Warning, Reason::NotServed, message));
     }
+    // A Service gets one warning at a time, and this one concerns its security.
+    if let Some(message) = incomplete_source_ranges(service) {
+        return Some(event(service, EventType::Warning, Reason::SourceRangesIncomplete, message));
+    }
     Some(event(service, EventType::Warning, Reason::FieldIgnored, ignored?.text()))
 }
 
@@ -152,6 +158,31 @@ mod tests {
             let actions = settle(&mut now, &mut memory(), seconds(0)).into_iter().flat_map(|step| step.actions);
             let events = actions.filter(|one| matches!(&one.action, Action::Emit(e) if e.message.contains(annotation)));
             assert_eq!(events.count(), count, "{name}");
+        }
+    }
+
+    #[test]
+    fn family_without_a_source_range_gets_one_event() {
+        let both = ["10.0.0.1", "fd00::1"];
+        for (addresses, ranges, count) in [
+            (&both[..], &["192.0.2.0/24"][..], 1),
+            (&both, &["2001:db8::/32"], 1),
+            (&both[1..], &["192.0.2.0/24"], 1),
+            (&both[..1], &["192.0.2.0/24"], 0),
+            (&both, &["192.0.2.0/24", "2001:db8::/32"], 0),
+            (&both, &["192.0.2.0/24", "::/0"], 0),
+            (&both, &["0.0.0.0/0"], 0),
+        ] {
+            let mut service = service("n/s").holds(addresses);
+            service.families = service.addresses().map(ironlb_model::IpFamily::of).collect();
+            service.family_policy = ironlb_model::FamilyPolicy::PreferDualStack;
+            service.source_ranges = Some(ranges.iter().map(|range| range.parse().unwrap()).collect());
+            let mut now = snapshot(&[eip("a", "10.0.0.1"), eip("b", "fd00::1")], &[service]);
+
+            let actions = settle(&mut now, &mut memory(), seconds(0)).into_iter().flat_map(|step| step.actions);
+            let is_warning =
+                |action: &_| matches!(action, Action::Emit(e) if e.reason == Reason::SourceRangesIncomplete);
+            assert_eq!(actions.filter(|one| is_warning(&one.action)).count(), count, "{addresses:?} {ranges:?}");
         }
     }
 
