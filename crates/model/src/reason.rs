@@ -34,9 +34,14 @@ impl Reason {
             AddressTaken => &[ReservationHeld],
             AddressOutsideSubnet => &[AddressNotInEip],
             NoLocalEndpoint => &[NodeExcluded],
-            AddressUnreachable | ConnectionNotVerified => {
-                &[AddressOutsideSubnet, AsymmetricRouting, GatewayUnusable, BgpEipInNodeSubnet, BgpClientInNodeSubnet]
-            }
+            AddressUnreachable | ConnectionNotVerified => &[
+                AddressOutsideSubnet,
+                DefaultRouteMissing,
+                AsymmetricRouting,
+                GatewayUnusable,
+                BgpEipInNodeSubnet,
+                BgpClientInNodeSubnet,
+            ],
             _ => &[],
         }
     }
@@ -87,7 +92,7 @@ mod tests {
             AddressTaken AddressUnreachable AffinityBehindEcmp ApiServerUnreachable Assigned AsymmetricRouting \
             BfdDisabled BfdDown Bgp BgpClientInNodeSubnet BgpEipInNodeSubnet BgpListenFailed BgpNotConfigured \
             BgpPasswordMissing BgpPeerDisabled BgpSessionDown BgpSessionFlapping ClockSkew ConflictingRequests \
-            ConnectionNotVerified ControllerNotReady CrdMissing DeletionBlocked DiscardRouteMissing \
+            ConnectionNotVerified ControllerNotReady CrdMissing DefaultRouteMissing DeletionBlocked DiscardRouteMissing \
             DuplicateNeighbor DuplicateNodeAddress DuplicateRouterId EipExhausted EipNotFound EipOverlap \
             EipUnavailable Established External ExternalIpConflict FieldIgnored Forbidden GatewayUnusable \
             GracefulRestartDisabled InfrastructureAddress InterfaceDown InterfaceNotFound InvalidField KubeProxyDown \

@@ -276,6 +276,26 @@ fn problems_of_nodes_are_found() {
 }
 
 #[test]
+fn missing_default_route_is_a_warning_if_the_node_needs_it_and_others_have_one() {
+    let with = |gateway: &str, more: Value| {
+        let mut patch = json!({"Speaker n2": {"status": {"gateways": [gateway]}}});
+        merge(&mut patch, &more);
+        patch
+    };
+    let advertises = |vips: &[&str]| json!({"Speaker n1": {"status": {"bgp": {"advertised": vips}}}});
+    let third = json!({"Node n3": healthy()["Node n1"], "Speaker n3": {"status": {"ready": true}}});
+    assert_rows([
+        (with("192.0.2.254", json!({})), "Warning DefaultRouteMissing"),
+        (with("192.0.2.254", third.clone()), "Warning DefaultRouteMissing"),
+        (with("fe80::1", advertises(&["10.0.0.1", "fd00::1"])), "Warning DefaultRouteMissing"),
+        (with("203.0.113.1", third), ""),
+        (with("fe80::1", json!({})), ""),
+        (with("192.0.2.254", advertises(&[])), ""),
+        (with("192.0.2.254", json!({"Eip routed": {"spec": {"gateways": ["192.0.2.254"]}}})), ""),
+    ]);
+}
+
+#[test]
 fn route_of_a_node_in_maintenance_names_the_annotation_and_the_router() {
     let cordoned = json!({"spec": {"unschedulable": true}});
     let annotated = json!({"metadata": {"annotations": {"ironlb.io/drain": "true"}}});
@@ -721,6 +741,7 @@ fn gateway_is_suggested_for_a_second_network_and_its_problems_are_shown() {
         ]);
         json!({
             "Eip lan": {"spec": {"gateways": gateways}},
+            "Speaker n1": {"status": {"gateways": ["192.0.2.254"]}},
             "Speaker n2": {"status": {"gateways": ["203.0.113.1"], "interfaces": interfaces, "unusableGateways": unusable}},
         })
     };

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
 use ironlb_model::{
-    DrainCause, ExcludeLabel, Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport, is_same_lan,
+    DrainCause, ExcludeLabel, IpFamily, Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport, is_same_lan,
 };
 
 use crate::finding::{Findings, Installation, ObjectFinding, SpeakerDetails};
@@ -33,6 +33,9 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         if has_kube_proxy && report.kube_proxy == Some(false) {
             found.add(Reason::KubeProxyDown, &node, "");
         }
+        for family in IpFamily::ALL {
+            check_default_route(snapshot, report, family, found);
+        }
         check_maintenance(snapshot, report, details, found);
     }
 
@@ -56,6 +59,36 @@ fn check_lan_members(snapshot: &Snapshot, report: &SpeakerReport, found: &mut Fi
             found.add(Reason::SpeakerNotHeard, object(&report.node), message);
         }
     }
+}
+
+fn check_default_route(snapshot: &Snapshot, report: &SpeakerReport, family: IpFamily, found: &mut Findings) {
+    let gateway_of =
+        |one: &SpeakerReport| one.gateways.iter().copied().find(|gateway| IpFamily::of(*gateway) == family);
+    if gateway_of(report).is_some() || !needs_default_route(snapshot, report, family) {
+        return;
+    }
+
+    let others = || snapshot.speakers.values().filter(|other| other.ready && other.node != report.node);
+    // A single node with an uplink elsewhere does not show that this node's LAN has a router.
+    let is_usual = others().all(|other| gateway_of(other).is_some());
+    let mut gateways = others().filter_map(|other| Some((&other.node, gateway_of(other)?)));
+    if let Some((other, gateway)) = gateways.find(|(_, gateway)| is_usual || may_be_on_link(report, *gateway)) {
+        let message = format!("it has no {family} default gateway, but node {other} has {gateway}");
+        found.add(Reason::DefaultRouteMissing, object(&report.node), message);
+    }
+}
+
+/// True if the node announces an address of this family whose Eip names no gateway for the replies.
+fn needs_default_route(snapshot: &Snapshot, report: &SpeakerReport, family: IpFamily) -> bool {
+    let has_gateway = |vip: IpAddr| snapshot.eips.values().any(|eip| eip.spans(vip) && eip.gateway_for(vip).is_some());
+    let mut announced = report.owned.keys().chain(&report.bgp.advertised);
+    announced.any(|vip| IpFamily::of(*vip) == family && !has_gateway(*vip))
+}
+
+fn may_be_on_link(report: &SpeakerReport, gateway: IpAddr) -> bool {
+    // Router advertisements name a link-local address (RFC 4861 section 4.2).
+    let is_link_local = matches!(gateway, IpAddr::V6(address) if address.is_unicast_link_local());
+    is_link_local || report.interfaces.iter().flat_map(|nic| &nic.prefixes).any(|subnet| subnet.contains(&gateway))
 }
 
 /// What the reboot of a cordoned or drained node would interrupt.

@@ -177,6 +177,11 @@ reasons! {
             "Run kube-proxy in nftables or iptables mode. Or remove the address from the Eip, and give the Service \
              another one.",
             "eip.md#use-an-address-of-a-node";
+        DefaultRouteMissing: Warning, "The node announces addresses, but lacks the default route that other nodes \
+             have, so it cannot reply to clients behind a router.",
+            "Restore the node's default route. If an IPv6 route comes from router advertisements, set \
+             `net.ipv6.conf.INTERFACE.accept_ra=2`, because a node that forwards packets ignores them otherwise. To \
+             move the addresses away first, run `kubectl annotate node NODE ironlb.io/drain=true`.";
         AsymmetricRouting: Warning, "The node drops packets from clients in some networks, or sends the replies on \
              another interface.",
             "If you have such clients, follow the instructions in the message. For clients behind a router, also set \
