@@ -232,8 +232,8 @@ spec:
                         lastErrorCode:
                           description: |-
                             The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `ConnectionClosed`, `Unreachable`, `Timeout`,
-                            `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired`, `PrefixLimit`, `OtherSession` or
-                            `Other`.
+                            `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired`, `PrefixLimit`, `OtherSession`,
+                            `AdministrativeShutdown` or `Other`.
                           type: string
                         lastErrorTime:
                           description: The time of `lastError`.
@@ -276,6 +276,11 @@ spec:
                         since:
                           description: When the session entered this state.
                           format: date-time
+                          type: string
+                        sourceAddress:
+                          description: >-
+                            The source address of the node's most recent connection attempt. The router
+                            must know it as a neighbor.
                           type: string
                         state:
                           description: "The BGP state: `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`."

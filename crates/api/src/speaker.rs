@@ -385,6 +385,8 @@ pub struct SpeakerSession {
     pub keepalive_seconds: Option<i64>,
     /// The local address and port, such as `192.0.2.1:179`.
     pub local_address: Option<String>,
+    /// The source address of the node's most recent connection attempt. The router must know it as a neighbor.
+    pub source_address: Option<String>,
     /// The router's address and port in the current connection or connection attempt.
     pub remote_address: Option<String>,
     /// The router's AS number in the current or most recent session.
@@ -405,8 +407,8 @@ pub struct SpeakerSession {
     /// Why the session last went down or does not come up, including any NOTIFICATION that was sent or received.
     pub last_error: Option<String>,
     /// The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `ConnectionClosed`, `Unreachable`, `Timeout`,
-    /// `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired`, `PrefixLimit`, `OtherSession` or
-    /// `Other`.
+    /// `BadPeerAs`, `BadLocalAs`, `BfdDown`, `BadRouterId`, `HoldTimerExpired`, `PrefixLimit`, `OtherSession`,
+    /// `AdministrativeShutdown` or `Other`.
     pub last_error_code: Option<String>,
     /// The time of `lastError`.
     pub last_error_time: Option<Time>,

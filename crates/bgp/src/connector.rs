@@ -105,6 +105,18 @@ impl Connector {
         }
     }
 
+    /// The address from which an attempt would connect now. `None` without a route, and for a link-local peer.
+    pub(crate) fn source(&self) -> Option<IpAddr> {
+        if self.source.is_some() {
+            return self.source;
+        }
+        // A TCP socket forgets its address when the attempt fails. With UDP, the kernel chooses it and sends nothing.
+        let peer = self.address()?;
+        let socket = Socket::new(Domain::for_address(peer), Type::DGRAM, None).ok()?;
+        socket.connect(&peer.into()).ok()?;
+        Some(socket.local_addr().ok()?.as_socket()?.ip())
+    }
+
     /// Cancel-safe: an unfinished connection is closed.
     pub(crate) async fn connect(self) -> Result<(TcpStream, ConnectionPath), ConnectError> {
         let until = tokio::time::Instant::now() + self.wait;

@@ -489,7 +489,7 @@ impl Task {
 
     fn start_connect(&mut self, id: ConnectionId) {
         let connector = Connector::of(&self.setup);
-        self.report.on_connect_attempt(connector.address());
+        self.report.on_connect_attempt(connector.source(), connector.address());
         let job = self.jobs.spawn(async move { JobResult::Connected(id, connector.connect().await) });
         self.connecting.insert(id, job);
     }

@@ -39,6 +39,8 @@ pub struct SessionStatus {
     pub flaps: u64,
     pub negotiated: Option<Arc<Negotiated>>,
     pub local: Option<SocketAddr>,
+    /// The source address of this node's last attempt, also of a failed one.
+    pub source: Option<IpAddr>,
     /// The address of the connection, or of the current attempt.
     pub remote: Option<SocketAddr>,
     pub interface: Option<String>,
@@ -85,6 +87,7 @@ impl SessionStatus {
             flaps: 0,
             negotiated: None,
             local: None,
+            source: None,
             remote: None,
             interface: None,
             own: OwnAddresses::default(),

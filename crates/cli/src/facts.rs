@@ -1,5 +1,7 @@
 //! What `status`, `doctor` and `report` read of a cluster.
 
+use std::net::{IpAddr, SocketAddr};
+
 use ironlb_api::SpeakerStatus;
 use ironlb_diagnose::{Installation, SessionDetails, SpeakerDetails};
 use ironlb_k8s::Clients;
@@ -87,8 +89,11 @@ fn speaker_details(status: &SpeakerStatus) -> SpeakerDetails {
 }
 
 fn session_details(session: Session<'_>, now: Timestamp) -> SessionDetails {
+    let attempted = session.reported.source_address.as_ref().and_then(|text| text.parse().ok());
     SessionDetails {
         peer: session.reported.peer.clone(),
+        source: attempted.or_else(|| without_port(session.reported.local_address.as_deref()?)),
+        router: session.reported.remote_address.as_deref().and_then(without_port),
         why_down: session.why_down(),
         error: session.reported.last_error_code.as_deref().map(SessionError::from_code).unwrap_or_default(),
         why_bfd_is_down: session.why_bfd_is_down(),
@@ -96,4 +101,8 @@ fn session_details(session: Session<'_>, now: Timestamp) -> SessionDetails {
         has_bfd: session.reported.bfd.is_some(),
         has_graceful_restart: session.reported.graceful_restart == Some(true),
     }
+}
+
+fn without_port(text: &str) -> Option<IpAddr> {
+    text.parse().ok().map(|address: SocketAddr| address.ip())
 }

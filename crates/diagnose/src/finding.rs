@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
@@ -125,6 +126,10 @@ pub struct SpeakerDetails {
 #[derive(Debug, Clone, Default)]
 pub struct SessionDetails {
     pub peer: String,
+    /// The node's address in the last attempt or connection.
+    pub source: Option<IpAddr>,
+    /// The router's address in that attempt, which the speaker may have discovered.
+    pub router: Option<IpAddr>,
     /// `None` if the session is established.
     pub why_down: Option<String>,
     pub error: SessionError,

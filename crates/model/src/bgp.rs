@@ -143,6 +143,8 @@ pub enum SessionError {
     PrefixLimit,
     /// The router already has a session with the node's address.
     OtherSession,
+    /// The router has shut down the session (RFC 4486 section 4).
+    AdministrativeShutdown,
     /// Only the message says more.
     #[default]
     Other,
@@ -165,6 +167,7 @@ impl SessionError {
             Self::HoldTimerExpired => "HoldTimerExpired",
             Self::PrefixLimit => "PrefixLimit",
             Self::OtherSession => "OtherSession",
+            Self::AdministrativeShutdown => "AdministrativeShutdown",
             Self::Other => "Other",
         }
     }
@@ -185,6 +188,7 @@ impl SessionError {
             Self::HoldTimerExpired,
             Self::PrefixLimit,
             Self::OtherSession,
+            Self::AdministrativeShutdown,
         ];
         known.into_iter().find(|error| error.code() == code).unwrap_or_default()
     }

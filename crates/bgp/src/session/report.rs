@@ -1,5 +1,5 @@
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -222,7 +222,10 @@ impl Report {
         self.status.trouble_kind = SessionError::ConnectionClosed;
     }
 
-    pub(super) fn on_connect_attempt(&mut self, address: Option<SocketAddr>) {
+    pub(super) fn on_connect_attempt(&mut self, source: Option<IpAddr>, address: Option<SocketAddr>) {
+        self.is_urgent |= self.status.source != source;
+        self.status.source = source;
+
         let Some(address) = address else { return };
         if self.status.remote.is_none_or(|remote| remote.ip() != address.ip()) {
             self.status.remote = Some(address);

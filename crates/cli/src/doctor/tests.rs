@@ -416,10 +416,11 @@ fn the_newest_error_of_a_session_chooses_its_fix() {
         ("BadPeerAs", "spec.conf.peerAs"),
         ("BadRouterId", "spec.routerId"),
         ("BadLocalAs", "spec.as"),
-        ("ConnectionRefused", "Start BGP"),
+        ("ConnectionRefused", "as a neighbor"),
         ("ConnectionClosed", "as a neighbor"),
-        ("Unreachable", "neighborAddress"),
-        ("Timeout", "passwords"),
+        ("Unreachable", "its route"),
+        ("Timeout", "password"),
+        ("AdministrativeShutdown", "Enable the neighbor"),
         ("HoldTimerExpired", "router's load"),
         ("SpeakerExited", "next speaker pod"),
         ("PrefixLimit", "prefix limit"),
@@ -429,6 +430,29 @@ fn the_newest_error_of_a_session_chooses_its_fix() {
             json!({"state": "IDLE", "lastError": "any text", "lastErrorCode": error, "lastEnd": "hold timer expired"});
         let page = examine(&facts(&with_session(&session))).json();
         assert!(page["findings"][0]["fix"].as_str().unwrap().contains(want), "{error}: {page}");
+    }
+}
+
+#[test]
+fn addresses_of_a_failed_attempt_come_first_and_choose_the_first_fix() {
+    for (error, source, is_other_up, first_fix) in [
+        ("ConnectionClosed", "192.0.2.77", false, "The source address is not an InternalIP"),
+        ("Timeout", "192.0.2.77", false, "The source address is not an InternalIP"),
+        ("ConnectionClosed", "192.0.2.1", false, "Check that the router has the node's source address"),
+        ("ConnectionRefused", "192.0.2.1", false, "Start BGP"),
+        ("ConnectionRefused", "192.0.2.1", true, "Check that the router has the node's source address"),
+        ("Unreachable", "192.0.2.1", false, "Check `spec.conf.neighborAddress`"),
+        ("Unreachable", "192.0.2.1", true, "Check the node's link"),
+    ] {
+        let mut patch = with_session(&json!({"state": "IDLE", "lastError": "why", "lastErrorCode": error,
+                                             "sourceAddress": source, "remoteAddress": "192.0.2.254:179"}));
+        patch["Node n1"] = json!({"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}]}});
+        if !is_other_up {
+            patch["Speaker n2"] = json!({"status": {"bgp": {"sessions": []}}});
+        }
+        let text = examine(&facts(&patch)).text().to_string();
+        assert!(text.contains(&format!("leaf: from {source} to 192.0.2.254: why\n  Fix: {first_fix}")), "{text}");
+        assert_eq!(text.contains("spec.sourceInterface"), source != "192.0.2.1", "{text}");
     }
 }
 

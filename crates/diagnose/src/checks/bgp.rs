@@ -1,8 +1,11 @@
 //! Checks of the BgpConf, the BgpPeers and the sessions.
 
-use ironlb_model::well_known::condition::ESTABLISHED;
-use ironlb_model::{Distance, Neighbor, ObjectRef, Part, Peering, Reason, SessionError, Snapshot, SpeakerReport};
+mod down_session;
 
+use ironlb_model::well_known::condition::ESTABLISHED;
+use ironlb_model::{ObjectRef, Part, Peering, Reason, SessionError, Snapshot, SpeakerReport};
+
+use self::down_session::{DownSession, RAISE_PREFIX_LIMIT, is_behind_router};
 use crate::bgp::{NO_CONF, check_identity, is_bgp_configured, peer_conditions};
 use crate::finding::{Findings, Installation, SessionDetails};
 
@@ -10,54 +13,8 @@ use crate::finding::{Findings, Installation, SessionDetails};
 /// `datacenter`.
 const SHORT_HOLD_SECONDS: u64 = 9;
 
-const OTHER_RACK: &str = "The router is not in a subnet of the node. If the router is that of another rack, correct \
-    the node's labels or `spec.nodeSelector` of the BgpPeer.";
-
-const MULTIHOP: &str = "Check `spec.conf.neighborAddress`. If it is right, set `spec.ebgpMultihop` in the BgpPeer, and \
-    multihop on the router.";
-
 const BFD_MULTIHOP: &str = "The router is not in a subnet of the node. Set `spec.bfd.multihop: true` in the BgpPeer, \
     enable multihop BFD on the router, and allow UDP port 4784 in both directions.";
-
-fn fix_for(error: SessionError) -> &'static str {
-    match error {
-        SessionError::SpeakerExited => "Wait for the next speaker pod on this node.",
-        SessionError::BadPeerAs => "Set `spec.conf.peerAs` of the BgpPeer to the AS number of the router.",
-        SessionError::BadLocalAs => {
-            "Configure the router to expect the AS number of the node, or correct `spec.as` of the BgpConf."
-        }
-        SessionError::BadRouterId => {
-            "Give each node and the router its own router ID: remove `spec.routerId` from the BgpConf."
-        }
-        SessionError::ConnectionRefused => {
-            "Start BGP on the router, and add the node as a neighbor. Check the address and the port in the BgpPeer."
-        }
-        SessionError::ConnectionClosed => {
-            "Add the node's address as a neighbor on the router. If it is there, check the router's log: after an \
-             error, a router may refuse the node for some minutes. It also refuses the node while another BGP daemon \
-             on the node has the session."
-        }
-        SessionError::Unreachable => {
-            "Check `spec.conf.neighborAddress` of the BgpPeer, that the router is up, and the node's route to it."
-        }
-        SessionError::Timeout => {
-            "Check these causes: the passwords differ, a firewall drops TCP port 179, `spec.conf.neighborAddress` is \
-             wrong, or the router has TTL security (GTSM) and needs `spec.ttlSecurity`."
-        }
-        SessionError::HoldTimerExpired => "Check the network between the node and the router, and the router's load.",
-        SessionError::PrefixLimit => {
-            "Raise the router's prefix limit for the node, or advertise fewer prefixes with \
-             `spec.bgp.aggregationLength` of the Eip. Then reset the session on the router."
-        }
-        SessionError::OtherSession => {
-            "The router has another session with the node's address. If this lasts longer than the hold time, look for \
-             another BGP daemon on the node, such as that of Calico, Cilium, kube-vip or frr-k8s. Give ironlb its own \
-             address or another router (docs/neighbors.md#calico-has-sessions-with-your-routers)."
-        }
-        SessionError::BfdDown => Reason::BfdDown.fix(),
-        SessionError::Other => Reason::BgpSessionDown.fix(),
-    }
-}
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     check_confs(snapshot, ironlb, found);
@@ -154,26 +111,8 @@ fn check_session(
         return;
     }
 
-    let own_asn = report.bgp.sessions.get(&session.peer).and_then(|reported| reported.local_asn);
-    let message = match own_asn {
-        Some(asn) if session.error == SessionError::BadLocalAs => format!("{why}; the node has AS number {asn}"),
-        _ => why.clone(),
-    };
-    let fix = match peering.filter(|peering| is_behind_router(report, peering)) {
-        Some(peering) => fix_for_distant_router(snapshot, peering, session.error),
-        None => fix_for(session.error).to_owned(),
-    };
-    found.add_with_fix(Reason::BgpSessionDown, object, message, &fix);
-}
-
-fn fix_for_distant_router(snapshot: &Snapshot, peering: &Peering, error: SessionError) -> String {
-    use SessionError::*;
-    match error {
-        Unreachable | Timeout if has_ttl_of_one(snapshot, peering) => format!("{OTHER_RACK} {MULTIHOP}"),
-        // The router of another rack does not know the node.
-        Unreachable | Timeout | ConnectionRefused | ConnectionClosed => format!("{OTHER_RACK} {}", fix_for(error)),
-        _ => fix_for(error).to_owned(),
-    }
+    let down = DownSession { snapshot, report, session, peering };
+    found.add_with_fix(Reason::BgpSessionDown, object, down.facts(why), &down.fixes().join(" "));
 }
 
 fn fix_for_bfd(report: &SpeakerReport, peering: Option<&Peering>) -> &'static str {
@@ -199,7 +138,7 @@ fn check_established_session(
     if let Some(why) = &session.recent_end {
         // Some routers accept the node again after a pause. Any other error may be that of a later attempt.
         let hit_limit = session.error == SessionError::PrefixLimit;
-        let fix = if hit_limit { fix_for(session.error) } else { Reason::BgpSessionFlapping.fix() };
+        let fix = if hit_limit { RAISE_PREFIX_LIMIT } else { Reason::BgpSessionFlapping.fix() };
         found.add_with_fix(Reason::BgpSessionFlapping, object, why, fix);
     }
     if !session.has_graceful_restart {
@@ -215,19 +154,4 @@ fn check_established_session(
         };
         found.add(Reason::BfdDisabled, object, detection_time);
     }
-}
-
-/// True if the peer is not on one of the node's links.
-fn is_behind_router(report: &SpeakerReport, peering: &Peering) -> bool {
-    let Neighbor::Address(router) = peering.neighbor else { return false };
-    let mut subnets = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
-    !(router.is_loopback() || report.gateways.contains(&router) || subnets.any(|subnet| subnet.contains(&router)))
-}
-
-/// True if the peer is external, and the BgpPeer sets no TTL.
-fn has_ttl_of_one(snapshot: &Snapshot, peering: &Peering) -> bool {
-    let is_internal = snapshot.bgp_confs.values().any(|conf| {
-        conf.local_config.as_ref().is_some_and(|own| own.asn.is_some_and(|asn| peering.asn.is_internal(asn)))
-    });
-    peering.distance == Distance::Default && !is_internal
 }

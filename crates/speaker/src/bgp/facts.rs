@@ -5,7 +5,7 @@
 //! writes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,6 +52,7 @@ struct PeerContent {
     established_at: Option<Timestamp>,
     flaps: u64,
     local: Option<SocketAddr>,
+    source: Option<IpAddr>,
     error: Option<String>,
     ended: Option<Down>,
     advertised: BTreeMap<IpFamily, u64>,
@@ -110,6 +111,7 @@ impl BgpFacts {
             established_at: status.and_then(|status| status.established_at),
             flaps: status.map_or(0, |status| status.flaps),
             local: status.filter(|status| status.established_at.is_some()).and_then(|status| status.local),
+            source: status.and_then(|status| status.source),
             error: self.error(peer),
             ended: status.and_then(|status| status.last_end.clone()),
             advertised: status.map(|status| status.advertised.clone()).unwrap_or_default(),
@@ -150,10 +152,11 @@ impl BgpFacts {
             && matches!(last_end, Some(SessionError::BadPeerAs | SessionError::BadLocalAs | SessionError::BadRouterId));
         let newest = if has_trouble && !follows_rejection { Some(status.trouble_kind) } else { last_end };
 
-        // After too many prefixes, a router refuses the node until an operator resets the session.
+        // After these two ends, a router refuses the node until an operator acts.
         let is_refused = matches!(newest, Some(SessionError::ConnectionClosed | SessionError::ConnectionRefused));
-        let hit_limit = status.last_end.as_ref().map(kind_of_end) == Some(SessionError::PrefixLimit);
-        if is_refused && hit_limit { Some(SessionError::PrefixLimit) } else { newest }
+        let ended = status.last_end.as_ref().map(kind_of_end);
+        let is_lasting = matches!(ended, Some(SessionError::PrefixLimit | SessionError::AdministrativeShutdown));
+        if is_refused && is_lasting { ended } else { newest }
     }
 
     /// `boot_time` is the time from 1970 to the start of the node's clock.
@@ -217,6 +220,7 @@ fn with_driver_status(idle: SpeakerSession, status: &SessionStatus, boot_time: D
         since: Some(time(status.since)),
         established_time: status.established_at.map(time),
         local_address: status.local.map(|address| address.to_string()),
+        source_address: status.source.map(|address| address.to_string()),
         remote_address: status.remote.map(|address| address.to_string()),
         hold_seconds: negotiated.map(|negotiated| count(negotiated.hold_time.unwrap_or_default().as_secs())),
         keepalive_seconds: negotiated.and_then(|negotiated| negotiated.keepalive).map(|time| count(time.as_secs())),
@@ -247,6 +251,9 @@ fn kind_of_end(down: &Down) -> SessionError {
         Some((error::CEASE, cease::CONNECTION_REJECTED)) => SessionError::ConnectionClosed,
         Some((error::CEASE, cease::MAXIMUM_PREFIXES)) => SessionError::PrefixLimit,
         Some((error::CEASE, cease::COLLISION_RESOLUTION)) if down.sent.is_none() => SessionError::OtherSession,
+        Some((error::CEASE, cease::ADMINISTRATIVE_SHUTDOWN)) if down.sent.is_none() => {
+            SessionError::AdministrativeShutdown
+        }
         Some((error::CEASE, cease::BFD_DOWN)) => SessionError::BfdDown,
         Some((error::OPEN, open::BAD_IDENTIFIER)) => SessionError::BadRouterId,
         Some((error::HOLD_TIMER | error::SEND_HOLD_TIMER, _)) => SessionError::HoldTimerExpired,
