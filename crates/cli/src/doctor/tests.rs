@@ -457,6 +457,29 @@ fn addresses_of_a_failed_attempt_come_first_and_choose_the_first_fix() {
 }
 
 #[test]
+fn absent_router_is_a_warning_while_another_session_carries_its_routes() {
+    let standby = |error: &str, family: &str, more: Value| {
+        let mut patch = with_session(&json!({"families": [{"family": family}]}));
+        let sessions = patch["Speaker n1"]["status"]["bgp"]["sessions"].as_array_mut().unwrap();
+        sessions.push(json!({"peer": "standby", "state": "IDLE", "lastErrorCode": error}));
+        patch["BgpPeer standby"] = healthy()["BgpPeer leaf"].clone();
+        merge(&mut patch, &more);
+        patch
+    };
+    let only_standby = json!({"Eip routed": {"spec": {"bgp": {"peers": ["standby"]}}}});
+    let far = json!({"BgpPeer standby": {"spec": {"conf": {"neighborAddress": "198.51.100.1"}}}});
+    assert_rows([
+        (standby("ConnectionRefused", "ipv4-unicast", json!({})), "Warning BgpSessionDown"),
+        (standby("Timeout", "ipv4-unicast", json!({})), "Warning BgpSessionDown"),
+        (standby("BadPeerAs", "ipv4-unicast", json!({})), "Error BgpSessionDown"),
+        (standby("ConnectionClosed", "ipv4-unicast", json!({})), "Error BgpSessionDown"),
+        (standby("Timeout", "ipv6-unicast", json!({})), "Error BgpSessionDown"),
+        (standby("Timeout", "ipv4-unicast", only_standby), "Error BgpSessionDown"),
+        (standby("Timeout", "ipv4-unicast", far), "Error BgpSessionDown"),
+    ]);
+}
+
+#[test]
 fn session_that_is_up_again_names_the_prefix_limit_or_another_daemon() {
     for (error, want) in [("PrefixLimit", "prefix limit"), ("ConnectionClosed", "other BGP daemon")] {
         let session = json!({"lastErrorCode": error, "lastEnd": "any text", "lastEndTime": "2026-01-02T03:00:00Z"});

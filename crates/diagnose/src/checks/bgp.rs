@@ -3,11 +3,11 @@
 mod down_session;
 
 use ironlb_model::well_known::condition::ESTABLISHED;
-use ironlb_model::{ObjectRef, Part, Peering, Reason, SessionError, Snapshot, SpeakerReport};
+use ironlb_model::{ObjectRef, Part, Peering, Reason, SessionError, Severity, Snapshot, SpeakerReport};
 
 use self::down_session::{DownSession, RAISE_PREFIX_LIMIT, is_behind_router};
 use crate::bgp::{NO_CONF, check_identity, is_bgp_configured, peer_conditions};
-use crate::finding::{Findings, Installation, SessionDetails};
+use crate::finding::{Findings, Installation, ObjectFinding, SessionDetails};
 
 /// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile
 /// `datacenter`.
@@ -112,7 +112,12 @@ fn check_session(
     }
 
     let down = DownSession { snapshot, report, session, peering };
-    found.add_with_fix(Reason::BgpSessionDown, object, down.facts(why), &down.fixes().join(" "));
+    let (severity, mut fixes) = (down.severity(), down.fixes());
+    if severity == Severity::Warning {
+        fixes.insert(0, "Another session carries the same routes, so no action is needed if this router is a standby.");
+    }
+    let finding = ObjectFinding::new(Reason::BgpSessionDown.name(), object, down.facts(why));
+    found.0.push(ObjectFinding { severity, fix: fixes.join(" "), ..finding });
 }
 
 fn fix_for_bfd(report: &SpeakerReport, peering: Option<&Peering>) -> &'static str {

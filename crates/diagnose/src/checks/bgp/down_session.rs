@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{Distance, Neighbor, Peering, Reason, SessionError, Snapshot, SpeakerReport};
+use ironlb_model::{Distance, Neighbor, Peering, Reason, SessionError, Severity, Snapshot, SpeakerReport};
 
 use crate::finding::SessionDetails;
 
@@ -77,6 +77,31 @@ impl DownSession<'_> {
             SessionError::Other => Reason::BgpSessionDown.fix(),
         };
         vec![only]
+    }
+
+    /// A warning if the router may be a standby, and the node does not need it. No fact tells a standby from a dead
+    /// router, but all other errors show a fault.
+    pub(super) fn severity(&self) -> Severity {
+        use SessionError::*;
+        let is_away = matches!(self.session.error, Unreachable | Timeout | ConnectionRefused | AdministrativeShutdown);
+        if is_away && !self.is_ttl_too_low() && self.is_redundant() { Severity::Warning } else { Severity::Error }
+    }
+
+    /// True if the node's established sessions carry each Eip and family that this one would carry.
+    fn is_redundant(&self) -> bool {
+        let (Some(peering), Some(node)) = (self.peering, self.snapshot.nodes.get(&self.report.node)) else {
+            return false;
+        };
+        let established = &self.report.bgp.established;
+        let eips = self.snapshot.eips.values();
+        for eip in eips.filter(|eip| eip.in_bgp() && eip.selects(node) && eip.routes.allows(&self.session.peer)) {
+            for family in peering.families.keys().filter(|family| eip.span.size_of(**family) > 0) {
+                if !established.iter().any(|(peer, families)| eip.routes.allows(peer) && families.contains(family)) {
+                    return false;
+                }
+            }
+        }
+        !established.is_empty()
     }
 
     fn fixes_for_silence(&self) -> Vec<&'static str> {
