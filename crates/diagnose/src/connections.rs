@@ -12,7 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 use ironlb_ipam::{Vip, plan};
 use ironlb_model::{
     ConditionStatus, EipName, IpFamily, ObjectRef, Prefix, Reason, ReportedInterface, ServiceDetails, ServiceId,
-    Snapshot, SpeakerReport, subnets,
+    Severity, Snapshot, SpeakerReport, subnets,
 };
 
 use self::failure::Failure;
@@ -217,7 +217,7 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
             "connections to port {} are refused, and another port works; that is normal if nothing needs to listen there",
             named(ports.iter())
         );
-        found.add_warning(Reason::ServiceUnreachable, ObjectRef::Service(service.clone()), message);
+        found.add_as(Severity::Warning, Reason::ServiceUnreachable, ObjectRef::Service(service.clone()), message);
     }
     check_shared_subnet(snapshot, own, &mut found);
     found.0

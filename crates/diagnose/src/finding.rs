@@ -57,9 +57,8 @@ impl Findings {
         }
     }
 
-    pub(crate) fn add_warning(&mut self, reason: Reason, object: impl Display, message: impl Display) {
-        self.0
-            .push(ObjectFinding { severity: Severity::Warning, ..ObjectFinding::new(reason.name(), object, message) });
+    pub(crate) fn add_as(&mut self, severity: Severity, reason: Reason, object: impl Display, message: impl Display) {
+        self.0.push(ObjectFinding { severity, ..ObjectFinding::new(reason.name(), object, message) });
     }
 
     pub(crate) fn add_with_fix(&mut self, reason: Reason, object: impl Display, message: impl Display, fix: &str) {

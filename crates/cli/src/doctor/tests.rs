@@ -184,7 +184,7 @@ fn problems_of_the_installation_are_found() {
             serves_classless,
         });
     }
-    let rows: [(&str, Change, &str); 17] = [
+    let rows: [(&str, Change, &str); 18] = [
         ("a clock is behind", |f| f.installation.leader.as_mut().unwrap().clock_offset = -120, "Warning ClockSkew"),
         ("no Deployment", |f| f.installation.controller = None, "Error ControllerNotReady"),
         (
@@ -216,6 +216,15 @@ fn problems_of_the_installation_are_found() {
         ),
         ("OpenELB is back", |f| f.snapshot.late_openelb.push("Deployment".to_owned()), "Error OpenElbRunning"),
         ("MetalLB serves our Services", |f| metallb(f, true), "Error OtherLoadBalancer"),
+        (
+            "a pilot beside MetalLB",
+            |f| {
+                metallb(f, true);
+                f.snapshot.services.clear();
+                f.snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
+            },
+            "",
+        ),
         ("MetalLB has a class", |f| metallb(f, false), ""),
         (
             "MetalLB without Services",
@@ -248,7 +257,7 @@ fn problems_of_nodes_are_found() {
     let deaf = json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hellos": {"missing": ["n2"]}}]);
     assert_rows([
         (json!({"Speaker n1": null}), "Error SpeakerNotReady"),
-        (json!({"Node n3": healthy()["Node n1"]}), "Warning NodeExcluded"),
+        (json!({"Node n3": healthy()["Node n1"]}), "Info NodeExcluded"),
         // The conditions and sessions of an expired report do not count.
         (
             status(

@@ -1,6 +1,6 @@
 //! Checks of the controller, the pods, other load balancers, and the fields of all objects.
 
-use ironlb_model::{Controller, NamespaceName, Node, ObjectRef, Part, Reason, Snapshot};
+use ironlb_model::{Controller, NamespaceName, Node, ObjectRef, Part, Reason, ServiceSelection, Snapshot};
 
 use super::nodes::is_shutting_down;
 use crate::finding::{Findings, Installation};
@@ -167,6 +167,10 @@ fn check_other_load_balancers(snapshot: &Snapshot, found: &mut Findings) {
 
     let mut ours = snapshot.services.values().filter(|service| snapshot.settings.serves(service));
     let is_shared = ours.any(|service| snapshot.also_served_by(service).is_some());
+    if !is_shared && snapshot.settings.service_selection == ServiceSelection::Annotated {
+        // The administrator has left the Services without a class to the other load balancer, as in a pilot.
+        return;
+    }
     let reason = if is_shared { Reason::OtherLoadBalancer } else { Reason::OtherLoadBalancerFound };
     for other in snapshot.other_load_balancers.iter().filter(|other| other.serves_classless) {
         found.add(reason, other, other.product.fix(snapshot.settings.first_class()));

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
 use ironlb_model::{
-    DrainCause, ExcludeLabel, IpFamily, Node, NodeName, ObjectRef, Part, Reason, Snapshot, SpeakerReport, is_same_lan,
+    DrainCause, ExcludeLabel, IpFamily, Node, NodeName, ObjectRef, Part, Reason, Severity, Snapshot, SpeakerReport,
+    is_same_lan,
 };
 
 use crate::finding::{Findings, Installation, ObjectFinding, SpeakerDetails};
@@ -142,12 +143,20 @@ fn why_addresses_stay(report: &SpeakerReport, details: &SpeakerDetails) -> Strin
 fn check_missing_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for node in snapshot.nodes.values().filter(|node| !snapshot.has_speaker(&node.name)) {
         let (reason, message) = why_speaker_is_missing(snapshot, ironlb, node);
-        if reason != Reason::NodeNotReady || !can_fail_over_without(snapshot, node) {
+        if reason == Reason::NodeExcluded {
+            // The docs recommend this for a pilot and for large clusters. It may still explain `NoLocalEndpoint`.
+            found.add_as(Severity::Info, reason, object(&node.name), message);
+        } else if reason != Reason::NodeNotReady || !can_fail_over_without(snapshot, node) {
             found.add(reason, object(&node.name), message);
         } else if is_shutting_down(node) {
             add_shutdown(&node.name, found);
         } else {
-            found.add_warning(reason, object(&node.name), format!("{message}; the other nodes can still fail over"));
+            found.add_as(
+                Severity::Warning,
+                reason,
+                object(&node.name),
+                format!("{message}; the other nodes can still fail over"),
+            );
         }
     }
 }
@@ -187,7 +196,7 @@ fn why_speaker_is_missing(snapshot: &Snapshot, ironlb: &Installation, node: &Nod
     }
 
     let message = if is_unselected {
-        NOT_SELECTED
+        "the DaemonSet no longer selects it; if that is intended, run kubectl delete speaker NODE"
     } else if lacks_pod {
         "it has no pod"
     } else if speaker.is_none() {
