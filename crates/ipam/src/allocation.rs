@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, IpFamily, NodeName, Reason, Service, Snapshot};
+use ironlb_model::{EipIndex, IpFamily, NodeName, Pool, Reason, Service, Snapshot};
 
 use crate::allocatable::{AllocatablePools, nodes_by_address_count};
 use crate::cause::{OtherService, RefusalCause};
@@ -15,7 +15,7 @@ use crate::precedence::Precedence;
 use crate::quota::Quotas;
 use crate::reserved::Reserved;
 use crate::sharing;
-use crate::taken::{FreeCursor, PoolPart, Taken};
+use crate::taken::{FreeCursor, PoolPart, Taken, is_buggy};
 use crate::verdict::Vip;
 
 /// `EipFull` names at most this many nodes for each Eip. Chosen, as in other messages.
@@ -258,13 +258,16 @@ impl<'a> Allocation<'a> {
         entries.filter(is_free).map(|address| self.allocate_address(service, need, address)).find(Result::is_ok)
     }
 
-    /// The lowest free address that is reserved for the Service.
+    /// A free address that is reserved for the Service.
     pub(crate) fn allocate_reserved(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         for (index, entry) in self.reserved.for_service(service) {
             if !self.precedence.serves_reservation(entry.eip, service, need.family) {
                 continue;
             }
             let avoid_buggy = self.pools.eip(entry.eip).avoid_buggy_ips;
+            if let Some(address) = self.former_address(service, need, &entry.addresses, avoid_buggy) {
+                return Some(Ok((address, entry.eip)));
+            }
             let part = PoolPart::Reserved(index);
             let free = self.cursor.lowest_free(part, &entry.addresses, need.family, avoid_buggy, &self.taken);
             if let Some(address) = free {
@@ -274,7 +277,7 @@ impl<'a> Allocation<'a> {
         None
     }
 
-    /// An address of the sharing key, or else the lowest free address of the first Eip with room. The key has no pass
+    /// An address of the sharing key, or else a free address of the first Eip with room. The key has no pass
     /// of its own, because its first Service may get its address in this pass.
     pub(crate) fn allocate_any(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         if let Some(shared) = self.allocate_shared(service, need) {
@@ -300,7 +303,7 @@ impl<'a> Allocation<'a> {
         refused.map(Err)
     }
 
-    /// The lowest free address of this Eip. Error if the quota of the namespace is used up, or the Eip is full.
+    /// A free address of this Eip. Error if the quota of the namespace is used up, or the Eip is full.
     pub(crate) fn allocate_from(
         &mut self,
         eip: EipIndex,
@@ -313,6 +316,9 @@ impl<'a> Allocation<'a> {
         let part = PoolPart::Open(eip);
         let pool = self.reserved.open(self.pools, eip);
         let avoid_buggy = self.pools.eip(eip).avoid_buggy_ips;
+        if let Some(address) = self.former_address(service, need, pool, avoid_buggy) {
+            return Ok(address);
+        }
         let free = self.cursor.lowest_free(part, pool, family, avoid_buggy, &self.taken);
         if let Some(address) = free {
             return Ok(address);
@@ -323,6 +329,17 @@ impl<'a> Allocation<'a> {
         let Blockers { in_conflict, reporters } = self.cached_blockers(eip, family);
         let eips = vec![self.precedence.name(eip)];
         Err(RefusalCause::EipFull { eips, used, total, reserved, in_conflict, reporters })
+    }
+
+    /// The address of the deleted Service with this name, if it is one of the free addresses of `pool`.
+    fn former_address(&self, service: &Service, need: &Need, pool: &Pool, avoid_buggy: bool) -> Option<IpAddr> {
+        if self.overlay.former.is_empty() {
+            // Saves a copy of the name for each of thousands of new Services.
+            return None;
+        }
+        let address = *self.overlay.former.get(&(service.id.clone(), need.family))?;
+        let is_offered = pool.contains(address) && !(avoid_buggy && is_buggy(address));
+        (is_offered && self.taken.is_free(address) && !self.taken.is_blocked(address)).then_some(address)
     }
 
     fn cached_blockers(&mut self, eip: EipIndex, family: IpFamily) -> Blockers {

@@ -18,7 +18,7 @@
 //! 5. Then reserved addresses.
 //! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound
 //!    to it, default, of the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority
-//!    decides, then the name.
+//!    decides, then the name. A recreated Service prefers its former address to the lowest one ([`DeletedServices`]).
 //! 7. A Service that does not get what it requests has a [`RefusalCause`], which says what to do.
 //!
 //! Invariants:
@@ -39,6 +39,7 @@ mod binding;
 mod cause;
 mod conflict;
 mod corrected;
+mod deleted;
 mod displaced;
 mod external_ips;
 mod in_use;
@@ -62,6 +63,7 @@ pub use binding::by_priority;
 pub use cause::{OtherService, RefusalCause};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use corrected::CorrectionWaits;
+pub use deleted::DeletedServices;
 pub use in_use::User;
 pub use keep::is_held;
 pub use overlay::{AddressConflict, Overlay};

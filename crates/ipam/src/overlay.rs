@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{MacAddr, NodeName, ServiceId};
+use ironlb_model::{IpFamily, MacAddr, NodeName, ServiceId};
 
 /// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this
 /// time, and a copied manifest does not wait for long.
@@ -26,6 +26,8 @@ pub struct Overlay {
     pub waited: BTreeSet<ServiceId>,
     /// The addresses that left a corrected range long enough ago. No other Eip has come for them.
     pub settled: BTreeSet<IpAddr>,
+    /// For Services without an address, the addresses of a recently deleted Service with the same name.
+    pub former: BTreeMap<(ServiceId, IpFamily), IpAddr>,
 }
 
 /// A host outside the cluster uses an address of an Eip.

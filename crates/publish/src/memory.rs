@@ -2,7 +2,7 @@
 //!
 //! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader
 //! starts with an empty memory and loses only waits: after failed writes, for a contended status, for the Eip of a
-//! restored Service or of a corrected range.
+//! restored Service or of a corrected range. It also does not know the addresses of deleted Services.
 
 mod retries;
 mod rewrites;
@@ -11,7 +11,7 @@ mod warnings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_ipam::{ConflictMemory, CorrectionWaits, Overlay, Plan, RefusalCause, RestoreWaits};
+use ironlb_ipam::{ConflictMemory, CorrectionWaits, DeletedServices, Overlay, Plan, RefusalCause, RestoreWaits};
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, ServiceId, Snapshot, Timestamp,
     WriteOutcome,
@@ -57,6 +57,7 @@ pub struct Memory {
     /// Events to send.
     events: Vec<Event>,
     restores: RestoreWaits,
+    deleted: DeletedServices,
     corrections: CorrectionWaits,
     conflicts: ConflictMemory,
     warnings: Warnings,
@@ -81,6 +82,7 @@ impl Memory {
             awaited_reports: BTreeMap::new(),
             events: Vec::new(),
             restores: RestoreWaits::default(),
+            deleted: DeletedServices::default(),
             corrections: CorrectionWaits::default(),
             conflicts: ConflictMemory::default(),
             warnings: Warnings::default(),
@@ -185,6 +187,7 @@ impl Memory {
             contended: contended.map(|(service, _)| (service.id.clone(), service.status_writer.clone())).collect(),
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
             waited: self.restores.observe(snapshot, now),
+            former: self.deleted.observe(snapshot, now),
             settled: self.corrections.settled(now),
             written: self.in_flight.services().map(|(id, write)| (id.clone(), write.addresses.clone())).collect(),
         }

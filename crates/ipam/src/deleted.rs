@@ -1,0 +1,114 @@
+//! The addresses of deleted Services, so that a redeployment does not swap them.
+//!
+//! Such an address is free for all. It only replaces "the lowest free address" for a new Service with the same name.
+//! A new leader knows none of them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_model::{IpFamily, Service, ServiceId, Snapshot, Timestamp};
+
+/// Chosen: a pipeline uninstalls and installs a release in this time.
+const KEPT_FOR: Duration = Duration::from_mins(10);
+
+/// Chosen: as many as ironlb is designed to serve. They need about 1 MiB.
+const MAX_ADDRESSES: usize = 10_000;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DeletedServices {
+    /// The Services of the last snapshot, in the order of their names.
+    seen: Vec<Arc<Service>>,
+    /// Each address with the time of the deletion. The oldest is first.
+    addresses: VecDeque<(Timestamp, ServiceId, IpAddr)>,
+}
+
+impl DeletedServices {
+    /// Records the deletions since the last call. Returns [`Overlay::former`](crate::Overlay::former).
+    pub fn observe(&mut self, snapshot: &Snapshot, now: Timestamp) -> BTreeMap<(ServiceId, IpFamily), IpAddr> {
+        self.record_deletions(snapshot, now);
+        self.addresses.retain(|(deleted_at, ..)| now.since(*deleted_at) < KEPT_FOR);
+        self.addresses.drain(..self.addresses.len().saturating_sub(MAX_ADDRESSES));
+
+        let mut former = BTreeMap::new();
+        for (_, id, address) in &self.addresses {
+            if snapshot.services.get(id).is_some_and(|service| !service.has_address()) {
+                former.insert((id.clone(), IpFamily::of(*address)), *address);
+            }
+        }
+        former
+    }
+
+    fn record_deletions(&mut self, snapshot: &Snapshot, now: Timestamp) {
+        let mut current = snapshot.services.values().peekable();
+        for old in std::mem::replace(&mut self.seen, snapshot.services.values().cloned().collect()) {
+            // Both lists have the same order, and most pointers are equal, so few names are compared.
+            while current.next_if(|new| !Arc::ptr_eq(new, &old) && new.id < old.id).is_some() {}
+            if current.next_if(|new| Arc::ptr_eq(new, &old)).is_some() {
+                continue;
+            }
+            let remains = current.peek().is_some_and(|new| new.id == old.id && new.uid == old.uid && !new.deleting);
+            if !remains {
+                let addresses = old.addresses().take(IpFamily::ALL.len());
+                self.addresses.extend(addresses.map(|address| (now, old.id.clone(), address)));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ironlb_model::Eip;
+
+    use super::*;
+    use crate::testing::*;
+    use crate::{AddressConflict, Overlay, plan};
+
+    /// The overlay when `after` follows at this time on the deletion of `n/web`, which had 10.0.0.3.
+    fn overlay(after: &Snapshot, at: u64) -> Overlay {
+        let mut deleted = DeletedServices::default();
+        deleted.observe(&snapshot(&[], &[service("n/web").holds(&["10.0.0.3"])]), seconds(0));
+        deleted.observe(&snapshot(&[], &[]), seconds(0));
+        Overlay { former: deleted.observe(after, seconds(at)), ..Overlay::default() }
+    }
+
+    fn pool(addresses: &str) -> Eip {
+        eip("a", addresses).default_eip()
+    }
+
+    #[test]
+    fn former_address_is_only_a_preference() {
+        let (wide, web) = (|| vec![pool("10.0.0.1-10.0.0.9")], || service("n/web"));
+        for (name, eips, services, at, want) in [
+            ("it is free", wide(), vec![web()], 599, "10.0.0.3"),
+            ("too late", wide(), vec![web()], 600, "10.0.0.1"),
+            ("it is taken", wide(), vec![web(), service("n/b").holds(&["10.0.0.3"])], 1, "10.0.0.1"),
+            ("it is requested", wide(), vec![web(), service("n/z").requested(&["10.0.0.3"])], 1, "10.0.0.1"),
+            ("own request", wide(), vec![web().requested(&["10.0.0.5"])], 1, "10.0.0.5"),
+            ("another Service is first", vec![pool("10.0.0.3-10.0.0.4")], vec![service("n/a"), web()], 1, "10.0.0.4"),
+            ("another Eip is first", vec![pool("10.0.1.1"), eip("b", "10.0.0.3")], vec![web()], 1, "10.0.1.1"),
+        ] {
+            let after = snapshot(&eips, &services);
+            assert_eq!(vips(&plan(&after, &overlay(&after, at)), "n/web"), [ip(want)], "{name}");
+        }
+
+        let after = snapshot(&wide(), &[web()]);
+        let conflicts = [(ip("10.0.0.3"), AddressConflict { mac: mac(1), node: "n1".into() })].into();
+        assert_eq!(vips(&plan(&after, &Overlay { conflicts, ..overlay(&after, 1) }), "n/web"), [ip("10.0.0.1")]);
+    }
+
+    #[test]
+    fn service_that_is_replaced_between_two_snapshots_is_recorded_up_to_the_limit() {
+        let mut deleted = DeletedServices::default();
+        let web = |uid: usize| service("n/web").with(|service| service.uid = uid.to_string());
+        let others = (0..=MAX_ADDRESSES).map(|number| service(&format!("n/s{number}")).holds(&["10.0.0.1"]));
+        deleted.observe(&snapshot(&[], &Vec::from_iter(others.chain([web(1).holds(&["10.0.0.3"])]))), seconds(0));
+
+        let former = deleted.observe(&snapshot(&[], &[web(2)]), seconds(1));
+        assert_eq!(
+            (Vec::from_iter(former.into_values()), deleted.addresses.len()),
+            (ips(&["10.0.0.3"]), MAX_ADDRESSES)
+        );
+    }
+}
