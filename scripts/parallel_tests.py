@@ -40,7 +40,7 @@ MESSAGE = re.compile(r"^---- (.+?) ----\n(.+?)\n\n", re.MULTILINE | re.DOTALL)
 SCENARIO = re.compile(r"^    ([a-z0-9-]+): (\d+\.\d) s$", re.MULTILINE)
 
 # The programs that need a slot of tests/lab/src/slots.rs, in the order of their start. "site" needs two slots for a while.
-LONG_SITES = ["leaders", "nodes", "routers", "matrix", "two_nodes", "api_load", "without_decision", "site"]
+LONG_SITES = ["leaders", "nodes", "routers", "matrix", "two_nodes", "ipv6_only", "api_load", "without_decision", "site"]
 SITES = [*LONG_SITES, "main_paths"]
 # An idle site needs up to a third of a processor. Four sites on two slow processors made API servers miss their own time limits.
 PROCESSORS = len(os.sched_getaffinity(0))

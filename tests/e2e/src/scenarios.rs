@@ -74,7 +74,7 @@ pub mod survives_slow_server;
 pub mod two_families;
 pub mod with_metallb;
 
-use ironlb_lab::{ProxyMode, SiteSpec, Software};
+use ironlb_lab::{Families, ProxyMode, SiteSpec, Software};
 
 use crate::runner::{Scenario, SitePlan};
 
@@ -225,6 +225,19 @@ pub fn two_nodes() -> SitePlan {
     }
 }
 
+/// Three nodes without IPv4, and FRR with a client behind it.
+#[must_use]
+#[inline]
+pub fn ipv6_only() -> SitePlan {
+    SitePlan {
+        spec: SiteSpec::new(3).clients(2).router_with_client(Software::Frr).families(Families::Ipv6Only),
+        values: &[],
+        before: None,
+        together: Vec::new(),
+        scenarios: vec![connections::ipv6_only::SCENARIO],
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -233,7 +246,7 @@ mod tests {
 
     #[test]
     fn scenarios_on_one_site_have_different_names_and_addresses() {
-        for plan in [main_paths(), nodes(), leaders(), routers(), two_nodes()] {
+        for plan in [main_paths(), nodes(), leaders(), routers(), two_nodes(), ipv6_only()] {
             let names: BTreeSet<_> = plan.all().map(|scenario| scenario.name).collect();
             assert_eq!(names.len(), plan.all().count(), "{names:?}");
             // `before` has deleted its Services when the others begin.

@@ -99,7 +99,7 @@ async fn aggregates(clients: &Clients<'_>) -> Result<()> {
 }
 
 /// Waits until every router has this number of next hops for each vip.
-async fn next_hops(ns: &TestNamespace<'_>, vips: &[IpAddr], count: usize) -> Result<()> {
+pub(super) async fn next_hops(ns: &TestNamespace<'_>, vips: &[IpAddr], count: usize) -> Result<()> {
     for router in ns.cluster().site.routers() {
         for vip in vips {
             wait_for(PATIENCE, &format!("{} to have {count} next hops for {vip}", router.name()), || async {
