@@ -34,7 +34,6 @@ pub use identity::BgpIdentity;
 use refusal::RefusedPeer;
 pub use restarts::Restarts;
 pub use sessions::SessionSpec;
-pub(crate) use sessions::{Sessions, carries};
 
 /// Before this node withdraws a vip that other nodes advertise too, it advertises the vip for this time with
 /// GRACEFUL_SHUTDOWN and a local preference of 0 (RFC 8326). Chosen: within a second routers use another path, and

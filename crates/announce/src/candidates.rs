@@ -11,11 +11,18 @@ use ironlb_model::{
     Preference, SpeakerSummary, Timestamp,
 };
 
-use crate::bgp::{Sessions, carries};
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::{ExcludeLabel, LocalView, Memory, Snapshot, WithholdCause};
+
+/// The families of some sessions, by the name of the BgpPeer.
+pub(crate) type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
+
+/// True if one of the sessions can carry the vips of an Eip and family.
+pub(crate) fn carries(sessions: &Sessions, eip: &Eip, family: IpFamily) -> bool {
+    sessions.iter().any(|(peer, families)| eip.routes.allows(peer) && families.contains(&family))
+}
 
 /// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no
 /// outage.

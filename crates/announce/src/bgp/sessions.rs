@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Asn, Eip, FamilySettings, GracefulRestart, IpFamily, LocalBgpConfig, Neighbor, NodeName, Peering, RouterIdentity,
+    Asn, FamilySettings, GracefulRestart, IpFamily, LocalBgpConfig, Neighbor, NodeName, Peering, RouterIdentity,
 };
 
 use super::discovery;
@@ -37,14 +37,6 @@ impl SessionSpec {
     pub fn is_internal(&self) -> bool {
         self.peering.asn.is_internal(self.local_asn)
     }
-}
-
-/// The families of some sessions, by the name of the BgpPeer.
-pub(crate) type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
-
-/// True if one of the sessions can carry the vips of an Eip and family.
-pub(crate) fn carries(sessions: &Sessions, eip: &Eip, family: IpFamily) -> bool {
-    sessions.iter().any(|(peer, families)| eip.routes.allows(peer) && families.contains(&family))
 }
 
 /// The sessions, and the BgpPeers that select this node but get no session, by name. If two BgpPeers have one neighbor,
