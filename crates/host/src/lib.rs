@@ -1,4 +1,5 @@
-//! Facts about the host: its clocks, its interfaces and routes, and the threads of this process.
+//! Facts about the host: its clocks, its interfaces and routes, and the threads of this process. Also the raw sockets
+//! with which it probes other nodes.
 //!
 //! The crates that do IO share this crate, because they must not use each other. This crate decides nothing. Only
 //! `policy_routing` changes the kernel's tables. The unsafe code is in `raw.rs`.
@@ -15,6 +16,10 @@ mod incarnation;
 #[cfg(target_os = "linux")]
 pub mod interfaces;
 mod panics;
+#[cfg(target_os = "linux")]
+pub mod path_probe;
+#[cfg(target_os = "linux")]
+pub mod ping;
 #[cfg(target_os = "linux")]
 pub mod policy_routing;
 #[cfg(target_os = "linux")]

@@ -25,6 +25,11 @@ impl IpFamily {
             IpAddr::V6(_) => Self::V6,
         }
     }
+
+    /// The value for this family.
+    pub fn choose<T>(self, v4: T, v6: T) -> T {
+        if self == Self::V4 { v4 } else { v6 }
+    }
 }
 
 impl fmt::Display for IpFamily {

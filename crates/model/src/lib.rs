@@ -91,8 +91,8 @@ pub use rendezvous::{NodeKey, VipKey, compare_preference};
 pub use request::{Request, RequestDetails, RequestSource};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
 pub use rules::{
-    FailoverPort, Hop, NeighborEntry, Outage, PathProbe, PodFailover, ProbeTag, Rejected, Replies, ReturnPath,
-    RoutingNumbers, Rules,
+    FailoverPort, Hop, NeighborEntry, Outage, PROBE_PORT, PathProbe, PodFailover, ProbeTag, Rejected, Replies,
+    ReturnPath, RoutingNumbers, Rules,
 };
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{

@@ -170,6 +170,9 @@ impl Hop {
     pub const MAX_NODES: u8 = 16;
 }
 
+/// The port that identifies the probes of paths and of the firewall ("discard", RFC 863).
+pub const PROBE_PORT: u16 = 9;
+
 /// Packets that show whether a forwarded packet reaches another node. One imitates a forwarded packet. The others are
 /// controls, with the node's own source address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

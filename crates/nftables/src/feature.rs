@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    FailoverPort, Hop, IpFamily, Outage, PodFailover, Pool, Port, Rejected, Replies, ReturnPath, Rules, Transport,
-    successor,
+    FailoverPort, Hop, IpFamily, Outage, PROBE_PORT, PodFailover, Pool, Port, Rejected, Replies, ReturnPath, Rules,
+    Transport, successor,
 };
 use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, LocalOut, PostRouting, PreRouting};
 use netlink_packet_netfilter::nftables::Operator::GreaterThan;
@@ -16,7 +16,7 @@ use crate::rule::Field::{
     self, CtDestination, CtDirection, CtMark, CtPort, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType,
     InInterface, OutInterface, Protocol, Source, SourceNetwork, Ttl,
 };
-use crate::rule::{Object, Rule, by_family, octets};
+use crate::rule::{Object, Rule, octets};
 use crate::table::{Base, Element, SetKind, TCP, Table, Value};
 
 /// The counter of the packets that this node has forwarded to another node.
@@ -47,10 +47,8 @@ const SLOW_PORT_FOR: Duration = Duration::from_secs(10);
 /// The sets of [`Feature::Retry`] with these exceptions.
 pub(crate) const SLOW_SETS: [&str; 2] = ["slow", "slow-ports"];
 
-/// The counter of the probes that have passed the firewall of this node, and their UDP port ("discard", RFC 863). They
-/// have TTL 1.
+/// The counter of the probes that have passed the firewall of this node. They have TTL 1.
 pub(crate) const PROBES: &str = "probes";
-pub(crate) const PROBE_PORT: u16 = 9;
 
 const UDP: u8 = 17;
 const SCTP: u8 = 132;
@@ -327,7 +325,7 @@ fn of_unknown_connections(family: IpFamily) -> Vec<Rule> {
     ];
 
     // The types of ICMP errors (RFC 792, RFC 4443).
-    for kind in by_family(family, &[3, 11, 12][..], &[1, 2, 3, 4]) {
+    for kind in family.choose(&[3, 11, 12][..], &[1, 2, 3, 4]) {
         conditions.push(icmp(family, *kind).has(CtState, INVALID));
     }
     conditions
@@ -424,11 +422,11 @@ fn add_retry_rules(table: &mut Table, vips: &[IpAddr]) {
 fn drop_unreachable_errors(table: &mut Table) {
     let family = table.family;
     // The ICMP types and codes (RFC 792, RFC 4443).
-    let unreachable = icmp(family, by_family(family, 3, 1));
+    let unreachable = icmp(family, family.choose(3, 1));
     let network_unreachable = unreachable.clone().is(IcmpCode, 0);
-    let host_unreachable = unreachable.is(IcmpCode, by_family(family, 1, 3));
+    let host_unreachable = unreachable.is(IcmpCode, family.choose(1, 3));
     // After a reboot, a node has no route to its pods yet. Their packets can loop between it and its gateway.
-    let time_exceeded = icmp(family, by_family(family, 11, 3));
+    let time_exceeded = icmp(family, family.choose(11, 3));
 
     let drop_errors = [network_unreachable, host_unreachable, time_exceeded].map(|error| {
         error.in_set(&[OutInterface], "external").is(CtProtocol, TCP).in_set(&[CtDestination], "vips").drop()
@@ -439,7 +437,7 @@ fn drop_unreachable_errors(table: &mut Table) {
 fn add_ping_rules(table: &mut Table, rules: &Rules, own: IpAddr) {
     let family = table.family;
     add_address_set(table, "vips", &rules.vips);
-    let echo_request = icmp(family, by_family(family, 8, 128));
+    let echo_request = icmp(family, family.choose(8, 128));
     table.add_chain("prerouting", Some(LAST_NAT), [for_vip(echo_request).goto("sources")]);
     answer_allowed_sources(table, rules, [Rule::new(family).dnat(own)]);
 }
@@ -555,5 +553,5 @@ fn tcp(family: IpFamily) -> Rule {
 }
 
 fn icmp(family: IpFamily, kind: u8) -> Rule {
-    Rule::new(family).is(Protocol, by_family(family, 1, 58)).is(IcmpType, kind)
+    Rule::new(family).is(Protocol, family.choose(1, 58)).is(IcmpType, kind)
 }

@@ -15,14 +15,10 @@
 mod conntrack;
 mod feature;
 mod loaded;
-mod path_probe;
-mod ping;
 mod rule;
 mod table;
 
 pub use conntrack::DeadFlows;
 pub use feature::{Feature, RECEIVED, SENT};
 pub use loaded::LoadedTable;
-pub use path_probe::{ProbeListener, send_probe};
-pub use ping::PingSocket;
 pub use table::Table;

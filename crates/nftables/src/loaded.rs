@@ -5,6 +5,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
+use ironlb_model::PROBE_PORT;
 use netlink_packet_core::{
     NLA_TYPE_MASK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, NetlinkBuffer, NetlinkMessage,
     NetlinkPayload, Nla as _, NlasIterator,
@@ -17,7 +18,7 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, setsockopt, socket, sockopt,
 };
 
-use crate::feature::{PROBE_PORT, PROBES, SLOW_SETS};
+use crate::feature::{PROBES, SLOW_SETS};
 use crate::rule::{Object, family_number};
 use crate::table::{Element, OBJECT_DATA, Table, listed_elements, object_name, whole_set};
 

@@ -84,7 +84,7 @@ impl Field {
     /// In bytes.
     pub(crate) fn length(self, family: IpFamily) -> u32 {
         match self {
-            Self::Source | Self::SourceNetwork(_) | Self::Destination | Self::CtDestination => by_family(family, 4, 16),
+            Self::Source | Self::SourceNetwork(_) | Self::Destination | Self::CtDestination => family.choose(4, 16),
             Self::InInterface | Self::OutInterface | Self::CtState | Self::CtStatus | Self::Mark | Self::CtMark => 4,
             Self::SourcePort | Self::Port | Self::CtPort => 2,
             Self::Protocol
@@ -104,9 +104,9 @@ impl Field {
             Self::Protocol => Location::Meta(MetaKey::L4Proto),
             Self::Mark => Location::Meta(MetaKey::Mark),
 
-            Self::Source | Self::SourceNetwork(_) => Location::Header(NETWORK_HEADER, by_family(family, 12, 8)),
-            Self::Destination => Location::Header(NETWORK_HEADER, by_family(family, 16, 24)),
-            Self::Ttl => Location::Header(NETWORK_HEADER, by_family(family, 8, 7)),
+            Self::Source | Self::SourceNetwork(_) => Location::Header(NETWORK_HEADER, family.choose(12, 8)),
+            Self::Destination => Location::Header(NETWORK_HEADER, family.choose(16, 24)),
+            Self::Ttl => Location::Header(NETWORK_HEADER, family.choose(8, 7)),
 
             Self::SourcePort | Self::IcmpType => Location::Header(TRANSPORT_HEADER, 0),
             Self::IcmpCode => Location::Header(TRANSPORT_HEADER, 1),
@@ -118,7 +118,7 @@ impl Field {
             Self::CtState => Location::Conntrack(NFT_CT_STATE),
             Self::CtStatus => Location::Conntrack(NFT_CT_STATUS),
             Self::CtProtocol => Location::Conntrack(NFT_CT_PROTOCOL),
-            Self::CtDestination => Location::Conntrack(by_family(family, NFT_CT_DST_IP, NFT_CT_DST_IP6)),
+            Self::CtDestination => Location::Conntrack(family.choose(NFT_CT_DST_IP, NFT_CT_DST_IP6)),
             Self::CtPort => Location::Conntrack(NFT_CT_PROTO_DST),
         }
     }
@@ -231,7 +231,7 @@ impl Rule {
 
     /// Leaves the checksum wrong. [`Rule::send_to`] computes it again.
     pub(crate) fn set_ttl(self, ttl: u8) -> Self {
-        let place = payload(NETWORK_HEADER, by_family(self.family, 8, 7), 1, Payload::SourceRegister(Register::Reg1));
+        let place = payload(NETWORK_HEADER, self.family.choose(8, 7), 1, Payload::SourceRegister(Register::Reg1));
         self.immediate(Register::Reg1, DataAttribute::Value(vec![ttl])).with(place)
     }
 
@@ -281,7 +281,7 @@ impl Rule {
     }
 
     pub(crate) fn port_unreachable(self) -> Self {
-        let code = DefaultNla::new(NFTA_REJECT_ICMP_CODE, vec![by_family(self.family, 3, 4)]);
+        let code = DefaultNla::new(NFTA_REJECT_ICMP_CODE, vec![self.family.choose(3, 4)]);
         self.with_untyped("reject", [number(NFTA_REJECT_TYPE, NFT_REJECT_ICMP_UNREACH), code])
     }
 
@@ -433,11 +433,7 @@ pub(crate) fn octets(address: IpAddr) -> Vec<u8> {
     }
 }
 
-pub(crate) fn by_family<T>(family: IpFamily, v4: T, v6: T) -> T {
-    if family == IpFamily::V4 { v4 } else { v6 }
-}
-
 /// `NFPROTO_IPV4` or `NFPROTO_IPV6`.
 pub(crate) fn family_number(family: IpFamily) -> u8 {
-    by_family(family, 2, 10)
+    family.choose(2, 10)
 }

@@ -15,7 +15,7 @@ use netlink_packet_netfilter::nftables::{
 use nix::libc;
 use smallvec::SmallVec;
 
-use crate::rule::{Field, Object, Rule, by_family, family_number, goto, number, octets, text};
+use crate::rule::{Field, Object, Rule, family_number, goto, number, octets, text};
 
 pub(crate) const TCP: u8 = 6;
 
@@ -272,7 +272,7 @@ fn data_type(fields: &[Field], family: IpFamily) -> u32 {
             Field::InInterface | Field::OutInterface => 20,
             Field::Protocol => 12,
             Field::Port | Field::SourcePort | Field::CtPort => 13,
-            _ => by_family(family, 7, 8),
+            _ => family.choose(7, 8),
         };
         data_type = data_type << 6 | field_type;
     }

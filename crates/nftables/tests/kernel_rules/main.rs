@@ -10,8 +10,10 @@ use std::io::Read as _;
 use std::net::{Shutdown, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
+use ironlb_host::path_probe::{ProbeListener, send_probe};
+use ironlb_host::ping::PingSocket;
 use ironlb_model::{AddressRange, Hop, IpFamily, PathProbe, Pool, Port, Prefix, Rules, Transport};
-use ironlb_nftables::{Feature, LoadedTable, PingSocket, ProbeListener, RECEIVED, SENT, send_probe};
+use ironlb_nftables::{Feature, LoadedTable, RECEIVED, SENT};
 
 use self::site::{CLIENT, LAN_INDEX, PATIENCE, Site, echo};
 

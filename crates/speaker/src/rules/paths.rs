@@ -2,7 +2,7 @@
 
 use ironlb_announce::PathChecks;
 use ironlb_host::clock;
-use ironlb_nftables::{ProbeListener, send_probe};
+use ironlb_host::path_probe::{ProbeListener, send_probe};
 use ironlb_telemetry::fields;
 use tracing::{debug, warn};
 

@@ -5,8 +5,8 @@ use std::collections::btree_map::Entry;
 use std::io;
 use std::net::IpAddr;
 
+use ironlb_host::ping::PingSocket;
 use ironlb_model::IpFamily;
-use ironlb_nftables::PingSocket;
 
 pub(super) struct Pinger {
     id: u16,

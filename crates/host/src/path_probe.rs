@@ -9,7 +9,7 @@ use std::io::{self, Read as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::num::NonZeroU32;
 
-use ironlb_model::{IpFamily, PathProbe, ProbeTag, SpeakerReport};
+use ironlb_model::{IpFamily, PROBE_PORT, PathProbe, ProbeTag, SpeakerReport};
 use nix::libc::{self, BPF_ABS, BPF_B, BPF_H, BPF_JEQ, BPF_JMP, BPF_LD, BPF_RET};
 use nix::sys::socket::{setsockopt, sockopt};
 use pnet_packet::ip::{IpNextHeaderProtocol, IpNextHeaderProtocols};
@@ -19,9 +19,6 @@ use pnet_packet::tcp::{MutableTcpPacket, TcpFlags};
 use pnet_packet::udp::MutableUdpPacket;
 use pnet_packet::{Packet as _, util};
 use socket2::{Domain, Protocol, SockFilter, Socket, Type};
-
-use crate::feature::PROBE_PORT;
-use crate::rule::by_family;
 
 // Lengths in bytes.
 const IPV4_HEADER: usize = 20;
@@ -38,7 +35,7 @@ const RECEIVE_BUFFER: usize = MAX_PACKETS * 1024;
 
 /// An address that no host has: the dummy address of RFC 7600, or one of the discard prefix of RFC 6666.
 fn foreign_source(family: IpFamily) -> IpAddr {
-    by_family(family, Ipv4Addr::new(192, 0, 0, 8).into(), Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1).into())
+    family.choose(Ipv4Addr::new(192, 0, 0, 8).into(), Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1).into())
 }
 
 /// Sends the packets through the firewall of this node. The kernel resolves the neighbor, with its own address as the

@@ -11,7 +11,6 @@ use pnet_packet::util;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::path_probe::instruction;
-use crate::rule::by_family;
 
 /// The most replies that one call reads. Chosen: more than the default buffer of a socket holds.
 const MAX_REPLIES: usize = 512;
@@ -34,13 +33,13 @@ impl PingSocket {
     /// # Errors
     /// The administrator must act: the process lacks `NET_RAW`, or the kernel lacks the family.
     pub fn open(family: IpFamily, id: u16) -> io::Result<Self> {
-        let (domain, protocol) = by_family(family, (Domain::IPV4, Protocol::ICMPV4), (Domain::IPV6, Protocol::ICMPV6));
+        let (domain, protocol) = family.choose((Domain::IPV4, Protocol::ICMPV4), (Domain::IPV6, Protocol::ICMPV6));
         let socket = Socket::new(domain, Type::RAW.nonblocking(), Some(protocol))?;
         socket.set_send_buffer_size(SEND_BUFFER)?;
 
         // The socket gets all ICMP messages of the node, and in IPv4 also their IP header (raw(7)).
-        let skip_header = by_family(family, BPF_LDX | BPF_B | BPF_MSH, BPF_LDX | BPF_IMM);
-        let echo_reply = by_family(family, 0, 129);
+        let skip_header = family.choose(BPF_LDX | BPF_B | BPF_MSH, BPF_LDX | BPF_IMM);
+        let echo_reply = family.choose(0, 129);
         socket.attach_filter(&[
             instruction(skip_header, 0, 0, 0),
             instruction(BPF_LD | BPF_B | BPF_IND, 0, 0, 0),
@@ -60,7 +59,7 @@ impl PingSocket {
     /// This node has no route, or its firewall drops the ping. Count it as unanswered.
     pub fn send(&mut self, to: IpAddr) -> io::Result<()> {
         self.sequence = self.sequence.wrapping_add(1);
-        let echo_request = by_family(IpFamily::of(to), 8, 128);
+        let echo_request = IpFamily::of(to).choose(8, 128);
         let mut message = [[echo_request, 0], [0, 0], self.id.to_be_bytes(), self.sequence.to_be_bytes()];
         // The kernel replaces the checksum of ICMPv6 (RFC 3542 section 3.1).
         message[1] = util::checksum(message.as_flattened(), 1).to_be_bytes();
