@@ -26,7 +26,10 @@ import sys
 REPO = pathlib.Path(__file__).resolve().parent.parent
 FORBIDDEN_CALLS = REPO / "scripts" / "pure-clippy.toml"
 
-PURE = {"model", "ipam", "announce", "diagnose", "publish", "membership", "machine", "layer2-proto", "bgp-proto", "bfd-proto", "api", "translate", "migrate"}
+PURE = {
+    "model", "ipam", "announce", "rules", "diagnose", "publish", "membership", "machine", "layer2-proto", "bgp-proto", "bfd-proto",
+    "api", "translate", "migrate",
+}
 
 # crate -> our crates that it may use (normal and build dependencies).
 ARROWS = {
@@ -35,10 +38,11 @@ ARROWS = {
     "api": {"model"},
     "ipam": {"model"},
     "announce": {"model"},
+    "rules": {"announce", "model"},
     "diagnose": {"ipam", "model"},
     "publish": {"diagnose", "ipam", "model"},
     "membership": {"model"},
-    "machine": {"announce", "membership", "model"},
+    "machine": {"announce", "rules", "membership", "model"},
     "layer2-proto": {"model"},
     "bgp-proto": {"model"},
     "bfd-proto": {"model"},
@@ -55,7 +59,7 @@ ARROWS = {
     "controller": {"host", "k8s", "translate", "ipam", "diagnose", "publish", "model", "api", "telemetry"},
     "speaker": {
         "host", "k8s", "translate", "announce", "membership", "machine", "layer2", "layer2-proto", "bgp", "bgp-proto", "bfd-proto",
-        "nftables", "model", "api", "telemetry",
+        "rules", "nftables", "model", "api", "telemetry",
     },
     # the binary
     "cli": {

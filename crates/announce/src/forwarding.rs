@@ -11,7 +11,8 @@ const OTHER_PROXIES: [(&str, &str); 3] =
     [("Cilium", "cilium_host"), ("Calico's eBPF mode", "bpfin.cali"), ("Antrea", "antrea-gw0")];
 
 /// The network plugin that may bypass the rules. The node still forwards packets, but a cordon must not rely on that.
-pub(crate) fn other_proxy(interfaces: &Interfaces) -> Option<&'static str> {
+#[must_use]
+pub fn other_proxy(interfaces: &Interfaces) -> Option<&'static str> {
     let found = OTHER_PROXIES
         .into_iter()
         .find(|(_, interface)| interfaces.by_name.contains_key(&InterfaceName::from(*interface)));
@@ -20,7 +21,7 @@ pub(crate) fn other_proxy(interfaces: &Interfaces) -> Option<&'static str> {
 
 /// The failures that this node has found, and those in the current reports. An expired report does not count, because
 /// its speaker cannot check again.
-pub(crate) fn blocked_paths<'a>(
+pub fn blocked_paths<'a>(
     snapshot: &'a Snapshot,
     own: &'a BTreeSet<BlockedPath>,
 ) -> impl Iterator<Item = &'a BlockedPath> {

@@ -19,7 +19,7 @@ use crate::{BadReturnPath, BgpPlan, KernelPaths};
 /// What this node does for `spec.gateways` of all Eips.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Gateways {
-    pub(crate) paths: Vec<ReturnPath>,
+    pub paths: Vec<ReturnPath>,
     /// For each gateway of an Eip that this node announces or may soon announce: its interface, or why it has no path.
     in_use: BTreeMap<(EipName, IpAddr), Result<InterfaceName, GatewayProblem>>,
 }

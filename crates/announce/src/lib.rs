@@ -7,7 +7,7 @@
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `boot`, `kube_proxy`: whether this node can already forward connections;
 //! - `gateways`, `return_path`: which way replies take, and whether the kernel of this node drops packets of clients;
-//! - `owners`, `forwarding`, `rules`: which nodes may have connections to a vip, and the nftables rules of this node;
+//! - `owners`, `forwarding`: which nodes may have connections to a vip, and whether other nodes can forward to them;
 //! - `takeover`: how the switch from OpenELB keeps connections and spreads the vips;
 //! - `report`: what the Speaker object shows;
 //! - `rebalance`: which vips to move to other nodes.
@@ -30,7 +30,6 @@ mod bgp;
 mod boot;
 mod candidates;
 mod cause;
-mod changes;
 mod decide;
 mod drain;
 mod elect;
@@ -48,7 +47,6 @@ mod rebalance;
 mod report;
 mod reporter;
 mod return_path;
-mod rules;
 mod serving;
 mod step;
 mod takeover;
@@ -60,21 +58,19 @@ use ironlb_sim::site;
 pub use bgp::{BgpIdentity, BgpPlan, Restarts, SHUTDOWN_WAIT, SessionSpec};
 pub use boot::Boot;
 pub use cause::WithholdCause;
-pub use changes::{changes_decision, changes_rules};
 pub use decide::Announcements;
 pub use drain::{Drain, drain};
+pub use forwarding::{blocked_paths, other_proxy};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
 pub use ironlb_model::ExcludeLabel;
 pub use local_view::{Established, LocalView, ProxyAnswer, ProxyProbe};
 pub use memory::Memory;
+pub use owners::Owners;
 pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
-pub use rules::{
-    ChosenPods, ConnectionDraining, DeadNodes, LostNodes, NodeProbes, ObservedPods, PathChecks, ProxyMode, RuleInputs,
-    RulePlan,
-};
 pub use step::{Step, step};
+pub use vips::{Vip, vips};
 
 /// The cluster as a speaker sees it.
 pub type Snapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary>;

@@ -58,7 +58,7 @@ impl Owners {
     }
 
     /// Each vip with each current or former owner.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (IpAddr, &NodeName)> {
+    pub fn all(&self) -> impl Iterator<Item = (IpAddr, &NodeName)> {
         self.current.iter().chain(self.former.keys()).map(|(vip, node)| (*vip, node))
     }
 

@@ -18,7 +18,7 @@ pub struct Step {
     /// The probes for kube-proxy on this node. The caller repeats each until the answer is yes, and puts the answers
     /// into [`LocalView::proxy_answers`].
     pub probes: BTreeSet<ProxyProbe>,
-    pub(crate) owners: Arc<Owners>,
+    pub owners: Arc<Owners>,
     /// When the next round is due if nothing changes before.
     pub wake_at: Option<Timestamp>,
 }

@@ -14,33 +14,36 @@ use crate::{Memory, Snapshot};
 
 /// An address of at least one Service that ironlb serves.
 #[derive(Debug)]
-pub(crate) struct Vip<'a> {
-    pub(crate) address: IpAddr,
+pub struct Vip<'a> {
+    pub address: IpAddr,
     /// The Service that got the address first.
-    pub(crate) service: &'a Service,
-    pub(crate) holders: Holders<'a>,
+    pub service: &'a Service,
+    pub holders: Holders<'a>,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
-    pub(crate) eip: Option<Arc<Eip>>,
+    pub eip: Option<Arc<Eip>>,
     /// True if no node has announced the vip yet, and the Eip forbids conflicts with other hosts.
-    pub(crate) is_new: bool,
+    pub is_new: bool,
     /// The node that has this address itself.
-    pub(crate) node: Option<&'a NodeName>,
+    pub node: Option<&'a NodeName>,
 }
 
 impl Vip<'_> {
     /// True if Layer 2 decides on the vip. It also gives the reason for a vip without an Eip.
-    pub(crate) fn in_layer2(&self) -> bool {
+    #[must_use]
+    pub fn in_layer2(&self) -> bool {
         self.eip.as_deref().is_none_or(Eip::in_layer2)
     }
 
-    pub(crate) fn in_bgp(&self) -> bool {
+    #[must_use]
+    pub fn in_bgp(&self) -> bool {
         self.eip.as_deref().is_some_and(Eip::in_bgp)
     }
 }
 
 /// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is not a vip if it is
 /// on a node on purpose, or if other software announces it.
-pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
+#[must_use]
+pub fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     let pools = Pools::new(snapshot);
     let nodes = nodes_by_address(snapshot);
     let holders = holders(snapshot);

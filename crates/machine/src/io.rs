@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, LostNodes, ProxyAnswer, ProxyProbe, Snapshot, Step, changes_rules};
+use ironlb_announce::{Drain, Established, ProxyAnswer, ProxyProbe, Snapshot, Step};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
     ServiceId, SpeakerReport, Timestamp, WallTime,
 };
+use ironlb_rules::{LostNodes, changes_rules};
 
 use crate::HandOver;
 
@@ -28,7 +29,7 @@ pub struct LocalFacts {
     pub forwards: BTreeSet<IpFamily>,
     pub receives_forwarded: bool,
     pub blocked_paths: BTreeSet<BlockedPath>,
-    /// See [`PathChecks::passed_request`](ironlb_announce::PathChecks::passed_request).
+    /// See [`PathChecks::passed_request`](ironlb_rules::PathChecks::passed_request).
     pub passed_request: Option<Timestamp>,
     /// True until the kernel has accepted or refused the first nftables rules.
     pub rules_pending: bool,
@@ -154,7 +155,7 @@ pub enum Event {
 /// copies and compares it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision {
-    /// The objects. The decision also holds for each later snapshot that [changes nothing](ironlb_announce::changes_decision).
+    /// The objects. The decision also holds for each later snapshot that [changes nothing](ironlb_rules::changes_decision).
     pub snapshot: Arc<Snapshot>,
     /// False if the objects may be out of date.
     pub is_current: bool,

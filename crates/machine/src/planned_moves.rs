@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ironlb_announce::{PathChecks, Snapshot};
+use ironlb_announce::Snapshot;
 use ironlb_model::{DrainCause, Node, NodeName, Timestamp};
+use ironlb_rules::PathChecks;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PlannedMoves {

@@ -10,9 +10,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, Memory, Snapshot, Step, changes_decision, step};
+use ironlb_announce::{Boot, ExcludeLabel, Memory, Snapshot, Step, step};
 use ironlb_membership::{Config, Keys, Lan};
 use ironlb_model::{InterfaceName, Interfaces, Node, Taken, Timestamp, WallTime};
+use ironlb_rules::changes_decision;
 
 use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;

@@ -12,10 +12,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{
-    ChosenPods, ConnectionDraining, DeadNodes, GatewayProblem, NodeProbes, ObservedPods, ProxyMode, RuleInputs,
-    RulePlan,
-};
+use ironlb_announce::GatewayProblem;
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
@@ -23,6 +20,9 @@ use ironlb_model::{
     BlockedPath, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Outage, RoutingNumbers, Timestamp, WallTime,
 };
 use ironlb_nftables::Feature;
+use ironlb_rules::{
+    ChosenPods, ConnectionDraining, DeadNodes, NodeProbes, ObservedPods, ProxyMode, RuleInputs, RulePlan,
+};
 use ironlb_telemetry::fields;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;

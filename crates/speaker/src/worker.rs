@@ -4,7 +4,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ironlb_announce::{BadReturnPath, KernelPaths, Snapshot, changes_decision};
+use ironlb_announce::{BadReturnPath, KernelPaths, Snapshot};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
@@ -12,6 +12,7 @@ use ironlb_k8s::{SpeakerLease, Stores};
 use ironlb_layer2::Layer2;
 use ironlb_machine::{Decision, Input, LocalFacts, pause_after};
 use ironlb_model::{NodeName, Settings, Timestamp, WallTime};
+use ironlb_rules::changes_decision;
 use ironlb_telemetry::{Pings, fields};
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};

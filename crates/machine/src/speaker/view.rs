@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{LocalView, LostNodes, Snapshot};
+use ironlb_announce::{LocalView, Snapshot};
 use ironlb_membership::{Expected, Lan};
 use ironlb_model::{
     Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix, SpeakerSummary, is_same_lan, subnets,
 };
+use ironlb_rules::LostNodes;
 
 use super::Speaker;
 use crate::LocalFacts;

@@ -11,10 +11,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ConnectionDraining, ExcludeLabel, PathChecks, Snapshot};
+use ironlb_announce::{Boot, ExcludeLabel, Snapshot};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Pace, Speaker};
 use ironlb_membership::{Config, Hello, Keys, Notice, RemarkKind, Timing};
 use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, SpeakerReport, SplitMix64, Timestamp};
+use ironlb_rules::{ConnectionDraining, PathChecks};
 
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ironlb_announce::ConnectionDraining;
 use ironlb_model::Announcement;
+use ironlb_rules::ConnectionDraining;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::random_faults::add_router;

@@ -1,8 +1,8 @@
 //! The sockets for [`PathChecks`].
 
-use ironlb_announce::PathChecks;
 use ironlb_host::clock;
 use ironlb_host::path_probe::{ProbeListener, send_probe};
+use ironlb_rules::PathChecks;
 use ironlb_telemetry::fields;
 use tracing::{debug, warn};
 

@@ -7,10 +7,11 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::net::IpAddr;
 
-use ironlb_announce::{GatewayCheck, RulePlan};
+use ironlb_announce::GatewayCheck;
 use ironlb_host::policy_routing::{MarkRule, NextHop};
 use ironlb_host::route::Netlink;
 use ironlb_model::Replies;
+use ironlb_rules::RulePlan;
 use ironlb_telemetry::fields;
 use tracing::{debug, info, warn};
 

@@ -56,7 +56,6 @@ fn the_kept_route_follows_the_pods() {
         assert_eq!(prepends(&old, &mut memory, 1), [6]);
         let mut new = old.clone();
         change(&mut new);
-        assert!((0..2).all(|n| crate::changes_decision(&old, &new, &node_name(n))), "{name}");
         assert_eq!(prepends(&new, &mut memory, 2), expected, "{name}");
     }
 

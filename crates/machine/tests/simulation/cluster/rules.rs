@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use ironlb_announce::{NodeProbes, ProxyMode, RuleInputs};
 use ironlb_machine::{Decision, LocalFacts};
 use ironlb_model::{Hop, IpFamily, ProbeTag};
+use ironlb_rules::{NodeProbes, ProxyMode, RuleInputs};
 
 use super::frames::address;
 use super::{CLUSTER, Cluster, FRONT, Message, Pid};

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use ironlb_announce::{Vip, blocked_paths};
 use ironlb_model::{
     Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, ReportedInterface, Served, SpeakerSummary,
-    TrafficPolicy, is_subnet,
+    TrafficPolicy,
 };
 
-use super::{RuleInputs, RulePlan};
-use crate::forwarding::blocked_paths;
-use crate::vips::Vip;
+use crate::inputs::is_on_link;
+use crate::{RuleInputs, RulePlan};
 
 const MAX_OTHERS: usize = Hop::MAX_NODES as usize - 1;
 
@@ -39,7 +39,7 @@ struct Ring<'a> {
 }
 
 /// The rings of one family.
-pub(super) struct Rings<'a> {
+pub(crate) struct Rings<'a> {
     inputs: &'a RuleInputs<'a>,
     lans: Vec<(&'a Interface, Members<'a>)>,
     /// Each vip with each recent owner, sorted. The reports show the owners from before the start of this speaker.
@@ -49,7 +49,7 @@ pub(super) struct Rings<'a> {
 }
 
 impl<'a> Rings<'a> {
-    pub(super) fn new(inputs: &'a RuleInputs<'a>, external: &[&'a Interface], family: IpFamily) -> Self {
+    pub(crate) fn new(inputs: &'a RuleInputs<'a>, external: &[&'a Interface], family: IpFamily) -> Self {
         let lans = external.iter().map(|nic| (*nic, members_on(nic, family, inputs))).collect();
 
         let current = reports_of_others(inputs).filter(|report| report.ready);
@@ -92,7 +92,7 @@ impl<'a> Rings<'a> {
     }
 
     /// The hops of these vips. Adds the nodes to probe to `plan`.
-    pub(super) fn plan_hops(&self, vips: &[Vip<'_>], plan: &mut RulePlan) -> Vec<(IpAddr, Hop)> {
+    pub(crate) fn plan_hops(&self, vips: &[Vip<'_>], plan: &mut RulePlan) -> Vec<(IpAddr, Hop)> {
         let mut hops = Vec::new();
         for vip in vips {
             for (nic, lan) in self.lans_of(vip) {
@@ -261,8 +261,4 @@ fn ring_address(node: &Node, nics: &[ReportedInterface], prefixes: &[Prefix], fa
     let mut addresses = addresses.filter(|address| IpFamily::of(*address) == family && is_on_link(prefixes, *address));
     // Of two interfaces on one subnet, the one with the InternalIP has the rules.
     addresses.clone().find(|address| node.addresses.contains(address)).or_else(|| addresses.next())
-}
-
-pub(super) fn is_on_link(prefixes: &[Prefix], address: IpAddr) -> bool {
-    prefixes.iter().any(|own| is_subnet(own) && own.contains(&address) && own.addr() != address)
 }

@@ -12,12 +12,9 @@ use ironlb_model::{
 };
 
 use super::pings::{self, Pings};
-use super::pod_failover::{self, Candidate, PodsOnNode};
-use super::ring::is_on_link;
-use super::{ProxyMode, RuleInputs};
-
-/// The nodes whose hellos have stopped, each with the interfaces of this node on which they have.
-pub type LostNodes = BTreeMap<NodeName, BTreeMap<InterfaceName, LostHellos>>;
+use super::ports::{self, Candidate, PodsOnNode};
+use crate::inputs::is_on_link;
+use crate::{ProxyMode, RuleInputs};
 
 /// The time for an answer, and the shortest time between two probes of one node.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
@@ -290,7 +287,7 @@ impl Suspect {
         now: Timestamp,
     ) {
         if self.outage().is_some() {
-            self.set_services(pod_failover::pods_on(&node.name, all), now);
+            self.set_services(ports::pods_on(&node.name, all), now);
         }
         let has_outage = self.outage().is_some();
         let Method::Pings(pings) = &mut self.method else { return };
@@ -378,7 +375,7 @@ pub struct DeadNodes {
 }
 
 impl DeadNodes {
-    /// Takes a decision. Call it before each [`RulePlan::add_pod_failover`](super::RulePlan::add_pod_failover).
+    /// Takes a decision. Call it before each [`RulePlan::add_pod_failover`](crate::RulePlan::add_pod_failover).
     pub fn update(&mut self, inputs: &RuleInputs<'_>, now: Timestamp) {
         let lost: BTreeMap<_, _> = inputs.lost.iter().map(|(node, lost)| (node.clone(), last_hello(lost))).collect();
         self.has_new_death |= lost.iter().any(|(node, hello)| self.lost.get(node) != Some(hello));
@@ -410,7 +407,7 @@ impl DeadNodes {
         // At rest, no node needs this pass over all Services.
         let has_outage = before.values().any(|suspect| suspect.outage().is_some());
         let vips = if probed.is_empty() && !has_outage { Vec::new() } else { inputs.vips_with_traffic() };
-        let candidates = pod_failover::candidates(&vips);
+        let candidates = ports::candidates(&vips);
         for (name, lost, target) in probed {
             let mut suspect = match before.remove(name) {
                 Some(Suspect { method: Method::Probes(known), services, silence, probe_at })
@@ -421,7 +418,7 @@ impl DeadNodes {
                 _ if trust == Trust::AllNodes => Suspect::lost(target, lost, self.answered.contains(name), now),
                 _ => continue,
             };
-            suspect.set_services(pod_failover::pods_on(name, &candidates), now);
+            suspect.set_services(ports::pods_on(name, &candidates), now);
             if !suspect.services.is_empty() && (trust == Trust::AllNodes || suspect.outage().is_some()) {
                 self.suspects.insert(name.clone(), suspect);
             }

@@ -2,84 +2,17 @@
 //!
 //! The rules cover all vips, also those of other nodes. So they are in place before a vip moves or a route changes.
 
-mod chosen_pods;
-mod dead_nodes;
-mod observed_pods;
-mod paths;
-mod pings;
-mod pod_failover;
-mod probes;
-mod ring;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use ironlb_announce::{Vip, other_proxy};
 use ironlb_model::{
-    AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, NodeName, Outage, Pool, Prefix, Rejected,
-    Replies, RoutingNumbers, Rules, SpeakerReport, Timestamp, TrafficPolicy, is_link_local, is_subnet,
+    AddressRange, Interface, InterfaceName, IpFamily, NodeName, Outage, Pool, Prefix, Rejected, Replies, Rules,
+    TrafficPolicy, is_link_local,
 };
 
-pub use self::chosen_pods::ChosenPods;
-pub use self::dead_nodes::{DeadNodes, LostNodes};
-pub use self::observed_pods::ObservedPods;
-pub use self::paths::PathChecks;
-pub(crate) use self::pod_failover::has_pod_failover;
-pub use self::probes::NodeProbes;
-use self::ring::Rings;
-use crate::forwarding::other_proxy;
-use crate::vips::{Vip, vips};
-use crate::{Memory, Snapshot, Step, WithholdCause};
-
-/// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further
-/// addresses reject nothing, or stay silent. Chosen: five for each of 10,000 Services.
-const MAX_ELEMENTS: usize = 50_000;
-
-/// How the node handles Services.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ProxyMode {
-    /// kube-proxy in the mode `iptables` or `nftables`.
-    Netfilter,
-    /// kube-proxy in the mode `ipvs`. It has conntrack entries, but remembers the pod in a table of its own.
-    Ipvs,
-    /// Another proxy may serve a connection without a conntrack entry.
-    Unknown,
-}
-
-/// Whether nodes forward the packets of moved connections (`--connection-draining`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ConnectionDraining {
-    /// Unless [`PathChecks`] find that the network drops these packets.
-    #[default]
-    Auto,
-    Always,
-    Never,
-}
-
-/// The facts that the rules follow from.
-#[derive(Debug, Clone, Copy)]
-pub struct RuleInputs<'a> {
-    pub snapshot: &'a Snapshot,
-    /// False if the snapshot may be out of date.
-    pub is_current: bool,
-    /// Set while it is out of date: when it was last current.
-    pub last_contact: Option<Timestamp>,
-    /// When kube-proxy last got a change from the API server. `None` if that is unknown. Only needed with
-    /// `last_contact`.
-    pub proxy_changed_at: Option<Timestamp>,
-    pub step: &'a Step,
-    /// The report of this node.
-    pub report: &'a SpeakerReport,
-    /// For each LAN: the other nodes whose hellos arrive.
-    pub heard: &'a BTreeMap<InterfaceName, BTreeSet<NodeName>>,
-    pub lost: &'a LostNodes,
-    pub interfaces: &'a Interfaces,
-    pub proxy: ProxyMode,
-    /// The mark for which kube-proxy masquerades. `None` if it is unknown, or if pod failover is turned off.
-    pub masquerade_mark: Option<u32>,
-    pub probes: &'a NodeProbes,
-    pub numbers: RoutingNumbers,
-    pub draining: ConnectionDraining,
-}
+use crate::draining::Rings;
+use crate::{ConnectionDraining, MAX_ELEMENTS, ProxyMode, RuleInputs};
 
 /// The rules of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -138,51 +71,6 @@ impl RuleInputs<'_> {
         let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
         let owns_vips = !self.step.announcements.layer2.is_empty();
         if drains && is_cordoned && owns_vips { other_proxy(self.interfaces) } else { None }
-    }
-
-    fn waits_for_openelb(&self) -> bool {
-        !self.snapshot.openelb.is_empty()
-    }
-
-    /// The vips for pod failover and for the checks of paths.
-    fn vips_with_rules(&self) -> Vec<Vip<'_>> {
-        if self.waits_for_openelb() { Vec::new() } else { self.vips_of_cluster() }
-    }
-
-    /// All vips except those that may belong to another host.
-    fn vips_of_cluster(&self) -> Vec<Vip<'_>> {
-        let mut vips = vips(self.snapshot, &Memory::default());
-        vips.retain(|vip| {
-            let cause = self.step.announcements.withheld.get(&vip.address);
-            vip.node.is_none() && !matches!(cause, Some(WithholdCause::InConflict { .. } | WithholdCause::NoPool))
-        });
-        vips
-    }
-
-    /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may
-    /// belong to pods.
-    fn external_interfaces(&self) -> Vec<&Interface> {
-        let decided = &self.step.announcements;
-        let mut names: BTreeSet<&InterfaceName> = decided.interfaces.iter().chain(decided.arrivals.keys()).collect();
-        let mut hosts = self.report.gateways.clone();
-        if let Some(node) = self.snapshot.nodes.get(&self.report.node) {
-            hosts.extend(&node.addresses);
-        }
-
-        let mut peerings: Vec<_> = decided.bgp.sessions.values().map(|session| &session.peering).collect();
-        if self.waits_for_openelb() {
-            peerings.extend(self.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()));
-        }
-        for peering in peerings {
-            match &peering.neighbor {
-                Neighbor::Address(address) => hosts.insert(*address),
-                Neighbor::LinkLocal { interface, .. } | Neighbor::Interface(interface) => names.insert(interface),
-                Neighbor::DefaultGateway { .. } => continue,
-            };
-        }
-
-        let all = self.interfaces.by_name.values().filter(|nic| !nic.loopback);
-        all.filter(|nic| names.iter().any(|name| nic.is_called(name)) || leads_to_any(nic, &hosts)).collect()
     }
 
     fn replies(&self, family: IpFamily) -> Option<Replies> {
@@ -244,13 +132,6 @@ fn only_forwarding(rules: Rules) -> Rules {
     Rules { retried: None, echo_address: None, rejected: None, replies: None, ..rules }
 }
 
-/// True if a prefix of the interface contains one of the hosts.
-fn leads_to_any(nic: &Interface, hosts: &BTreeSet<IpAddr>) -> bool {
-    // A single address may be on a dummy interface, where no packet arrives.
-    let mut prefixes = nic.prefixes.iter().filter(|own| !is_link_local(own) && (!nic.no_arp || is_subnet(own)));
-    prefixes.any(|own| hosts.iter().any(|host| own.contains(host)))
-}
-
 /// Link-local addresses are skipped.
 fn first_address(nics: &[&Interface], family: IpFamily) -> Option<IpAddr> {
     let prefixes = nics.iter().flat_map(|nic| &nic.prefixes).filter(|prefix| !is_link_local(prefix));
@@ -288,6 +169,3 @@ fn allowed_sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
     }
     sources
 }
-
-#[cfg(test)]
-pub(crate) mod tests;

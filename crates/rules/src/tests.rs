@@ -1,18 +1,21 @@
 mod pod_failover;
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use ironlb_announce::{LocalView, Memory, Snapshot, Step, step};
 use ironlb_model::{
-    Announcement, Asn, BgpConf, BgpPeer, BlockedPath, LocalBgpConfig, Peering, Port, Service, ServiceId, Timestamp,
-    Transport,
+    AddressRange, Announcement, Asn, BgpConf, BgpPeer, BlockedPath, InterfaceName, IpFamily, LocalBgpConfig, Neighbor,
+    NodeName, Peering, Pool, Port, Prefix, Rejected, RoutingNumbers, Rules, Service, ServiceId, Timestamp,
+    TrafficPolicy, Transport,
 };
-
-use super::*;
-use crate::site::{
+use ironlb_sim::site::{
     edit_eip, edit_node, edit_service, eip, interface, interfaces, ip, node_address, node_name, put_endpoints,
     put_service, service, site, vip,
 };
-use crate::{LocalView, step};
+
+use super::*;
 
 /// What node 0 knows. All nodes forward.
 pub(crate) struct Node0 {

@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use ironlb_announce::WithholdCause;
 use ironlb_model::{IpFamily, Node, NodeName, Timestamp, Transport};
 
-use super::{RuleInputs, pod_failover};
-use crate::WithholdCause;
+use super::ports;
+use crate::RuleInputs;
 
 /// The shortest time between two pings of a node that answers. Chosen: five nodes fit into [`AT_REST`].
 const PERIOD: Duration = Duration::from_millis(250);
@@ -89,7 +90,7 @@ impl RuleInputs<'_> {
         vips.retain(|vip| self.may_announce(vip.address));
 
         let mut all = BTreeSet::new();
-        for one in pod_failover::candidates(&vips) {
+        for one in ports::candidates(&vips) {
             let has_ports = one.service.ports.iter().any(|port| port.transport != Transport::Sctp);
             if has_ports && (2..=MAX_NODES).contains(&one.usable_nodes().count()) {
                 all.extend(one.usable_nodes());

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use ironlb_model::Outage::{Long, Over, Short};
 use ironlb_model::{Endpoint, Endpoints, FailoverPort, LostHellos, MacAddr, Outage, PodAddress, SliceTargets};
+use ironlb_sim::site::endpoint;
 
 use super::*;
-use crate::site::endpoint;
 
 const HTTP: Port = Port { transport: Transport::Tcp, number: 80 };
 

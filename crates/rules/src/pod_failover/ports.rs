@@ -4,15 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use ironlb_announce::{Snapshot, Vip};
 use ironlb_model::{
     Endpoints, FailoverPort, IpFamily, NamespaceName, NodeName, PodAddress, PodFailover, Port, Service, ServiceId,
     TrafficPolicy, Transport,
 };
 
+use super::DeadNodes;
 use super::dead_nodes::ServiceOutages;
-use super::{DeadNodes, MAX_ELEMENTS, RuleInputs, RulePlan};
-use crate::Snapshot;
-use crate::vips::Vip;
+use crate::{MAX_ELEMENTS, RuleInputs, RulePlan};
 
 /// A Service with more endpoints in one family is left to kube-proxy, because each adds a rule. A subset of its pods
 /// could be overloaded. Chosen: with so many pods, one node seldom has a large share.

@@ -9,16 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use ironlb_announce::{Snapshot, Vip, blocked_paths};
 use ironlb_model::{
     BlockedPath, Eip, EipName, IpFamily, NamespaceName, NodeName, PathProbe, ProbeTag, SpeakerReport, Timestamp,
     Transport, fnv,
 };
 
 use super::ring::Rings;
-use super::{ConnectionDraining, RuleInputs};
-use crate::Snapshot;
-use crate::forwarding::blocked_paths;
-use crate::vips::Vip;
+use crate::{ConnectionDraining, RuleInputs};
 
 /// The time between two rounds of probes.
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use ironlb_model::{Endpoint, PodAddress, Port, ServiceId, SliceTargets, Transport};
+use ironlb_sim::site::{edit_eip, edit_node, edit_service, endpoint, node_name, put_service, service, vip};
 use proptest::prelude::*;
 
 use super::*;
-use crate::rules::tests::Node0;
-use crate::site::{edit_eip, edit_node, edit_service, endpoint, node_name, put_service, service, vip};
+use crate::tests::Node0;
 
 /// The number of a pod, its node, and whether it is ready or terminates.
 type Pod = (usize, u32, State);

@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ironlb_announce::Snapshot;
 use ironlb_model::{Endpoints, IpFamily, NodeName, PodKey, ReplacedEndpoints, Service, TrafficPolicy};
 
-use crate::Snapshot;
-use crate::rules::has_pod_failover;
+use crate::pod_failover::has_pod_failover;
 
-/// True if [`step`](crate::step()) on this node may give different results for the two snapshots.
+/// True if [`step`](ironlb_announce::step()) on this node may give different results for the two snapshots.
 #[must_use]
 pub fn changes_decision(old: &Snapshot, snapshot: &Snapshot, node: &NodeName) -> bool {
     let Some(changed) = changed_endpoints(old, snapshot) else { return true };

@@ -1,0 +1,9 @@
+//! Connection draining: nodes forward the packets of a moved connection to the node that knows it.
+
+mod paths;
+mod probes;
+mod ring;
+
+pub use self::paths::PathChecks;
+pub use self::probes::NodeProbes;
+pub(crate) use self::ring::Rings;

@@ -1,0 +1,120 @@
+//! The facts that the rules follow from, and what all kinds of rules derive from them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_announce::{Memory, Snapshot, Step, Vip, WithholdCause, vips};
+use ironlb_model::{
+    Interface, InterfaceName, Interfaces, LostHellos, Neighbor, NodeName, Prefix, RoutingNumbers, SpeakerReport,
+    Timestamp, is_link_local, is_subnet,
+};
+
+use crate::NodeProbes;
+
+/// The nodes whose hellos have stopped, each with the interfaces of this node on which they have.
+pub type LostNodes = BTreeMap<NodeName, BTreeMap<InterfaceName, LostHellos>>;
+
+/// How the node handles Services.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProxyMode {
+    /// kube-proxy in the mode `iptables` or `nftables`.
+    Netfilter,
+    /// kube-proxy in the mode `ipvs`. It has conntrack entries, but remembers the pod in a table of its own.
+    Ipvs,
+    /// Another proxy may serve a connection without a conntrack entry.
+    Unknown,
+}
+
+/// Whether nodes forward the packets of moved connections (`--connection-draining`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ConnectionDraining {
+    /// Unless [`PathChecks`] find that the network drops these packets.
+    #[default]
+    Auto,
+    Always,
+    Never,
+}
+
+/// The facts that the rules follow from.
+#[derive(Debug, Clone, Copy)]
+pub struct RuleInputs<'a> {
+    pub snapshot: &'a Snapshot,
+    /// False if the snapshot may be out of date.
+    pub is_current: bool,
+    /// Set while it is out of date: when it was last current.
+    pub last_contact: Option<Timestamp>,
+    /// When kube-proxy last got a change from the API server. `None` if that is unknown. Only needed with
+    /// `last_contact`.
+    pub proxy_changed_at: Option<Timestamp>,
+    pub step: &'a Step,
+    /// The report of this node.
+    pub report: &'a SpeakerReport,
+    /// For each LAN: the other nodes whose hellos arrive.
+    pub heard: &'a BTreeMap<InterfaceName, BTreeSet<NodeName>>,
+    pub lost: &'a LostNodes,
+    pub interfaces: &'a Interfaces,
+    pub proxy: ProxyMode,
+    /// The mark for which kube-proxy masquerades. `None` if it is unknown, or if pod failover is turned off.
+    pub masquerade_mark: Option<u32>,
+    pub probes: &'a NodeProbes,
+    pub numbers: RoutingNumbers,
+    pub draining: ConnectionDraining,
+}
+
+impl RuleInputs<'_> {
+    pub(crate) fn waits_for_openelb(&self) -> bool {
+        !self.snapshot.openelb.is_empty()
+    }
+
+    /// The vips for pod failover and for the checks of paths.
+    pub(crate) fn vips_with_rules(&self) -> Vec<Vip<'_>> {
+        if self.waits_for_openelb() { Vec::new() } else { self.vips_of_cluster() }
+    }
+
+    /// All vips except those that may belong to another host.
+    pub(crate) fn vips_of_cluster(&self) -> Vec<Vip<'_>> {
+        let mut vips = vips(self.snapshot, &Memory::default());
+        vips.retain(|vip| {
+            let cause = self.step.announcements.withheld.get(&vip.address);
+            vip.node.is_none() && !matches!(cause, Some(WithholdCause::InConflict { .. } | WithholdCause::NoPool))
+        });
+        vips
+    }
+
+    /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may
+    /// belong to pods.
+    pub(crate) fn external_interfaces(&self) -> Vec<&Interface> {
+        let decided = &self.step.announcements;
+        let mut names: BTreeSet<&InterfaceName> = decided.interfaces.iter().chain(decided.arrivals.keys()).collect();
+        let mut hosts = self.report.gateways.clone();
+        if let Some(node) = self.snapshot.nodes.get(&self.report.node) {
+            hosts.extend(&node.addresses);
+        }
+
+        let mut peerings: Vec<_> = decided.bgp.sessions.values().map(|session| &session.peering).collect();
+        if self.waits_for_openelb() {
+            peerings.extend(self.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()));
+        }
+        for peering in peerings {
+            match &peering.neighbor {
+                Neighbor::Address(address) => hosts.insert(*address),
+                Neighbor::LinkLocal { interface, .. } | Neighbor::Interface(interface) => names.insert(interface),
+                Neighbor::DefaultGateway { .. } => continue,
+            };
+        }
+
+        let all = self.interfaces.by_name.values().filter(|nic| !nic.loopback);
+        all.filter(|nic| names.iter().any(|name| nic.is_called(name)) || leads_to_any(nic, &hosts)).collect()
+    }
+}
+
+/// True if a prefix of the interface contains one of the hosts.
+fn leads_to_any(nic: &Interface, hosts: &BTreeSet<IpAddr>) -> bool {
+    // A single address may be on a dummy interface, where no packet arrives.
+    let mut prefixes = nic.prefixes.iter().filter(|own| !is_link_local(own) && (!nic.no_arp || is_subnet(own)));
+    prefixes.any(|own| hosts.iter().any(|host| own.contains(host)))
+}
+
+pub(crate) fn is_on_link(prefixes: &[Prefix], address: IpAddr) -> bool {
+    prefixes.iter().any(|own| is_subnet(own) && own.contains(&address) && own.addr() != address)
+}

@@ -1,0 +1,30 @@
+//! The nftables rules of one node, from its decision what to announce (`docs/design/connections.md`).
+//!
+//! - `plan`: the rules for all vips;
+//! - `draining`: to which node a packet of an unknown connection goes, and whether it arrives;
+//! - `pod_failover`: which pods get no connections, because their node is dead.
+//!
+//! This crate does no IO. The crate `nftables` loads the rules, and `speaker/src/rules.rs` has the loop.
+//!
+//! Start reading at [`RuleInputs::plan`].
+
+#![forbid(unsafe_code)]
+
+mod changes;
+mod draining;
+mod inputs;
+mod plan;
+mod pod_failover;
+
+pub use changes::{changes_decision, changes_rules};
+pub use draining::{NodeProbes, PathChecks};
+pub use inputs::{ConnectionDraining, LostNodes, ProxyMode, RuleInputs};
+pub use plan::RulePlan;
+pub use pod_failover::{ChosenPods, DeadNodes, ObservedPods};
+
+/// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further
+/// addresses reject nothing, or stay silent. Chosen: five for each of 10,000 Services.
+const MAX_ELEMENTS: usize = 50_000;
+
+#[cfg(test)]
+mod tests;

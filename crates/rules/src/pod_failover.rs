@@ -1,0 +1,12 @@
+//! Pod failover: new connections avoid the pods of a dead node, until kube-proxy does (`docs/design/pod-failover.md`).
+
+mod chosen_pods;
+mod dead_nodes;
+mod observed_pods;
+mod pings;
+mod ports;
+
+pub use self::chosen_pods::ChosenPods;
+pub use self::dead_nodes::DeadNodes;
+pub use self::observed_pods::ObservedPods;
+pub(crate) use self::ports::has_pod_failover;
