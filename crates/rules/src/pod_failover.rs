@@ -1,12 +1,16 @@
 //! Pod failover: new connections avoid the pods of a dead node, until kube-proxy does (`docs/design/pod-failover.md`).
 
+mod candidates;
 mod chosen_pods;
 mod dead_nodes;
 mod observed_pods;
 mod pings;
 mod ports;
+mod probes;
+mod suspect;
+mod trust;
 
+pub(crate) use self::candidates::has_pod_failover;
 pub use self::chosen_pods::ChosenPods;
 pub use self::dead_nodes::DeadNodes;
 pub use self::observed_pods::ObservedPods;
-pub(crate) use self::ports::has_pod_failover;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use ironlb_model::{IpFamily, Port, Rules, Timestamp, Transport};
 
-use super::dead_nodes::Trust;
-use super::ports;
+use super::candidates::candidates;
+use super::trust::Trust;
 use crate::{MAX_ELEMENTS, RuleInputs};
 
 /// A pod is remembered for this long after the rules have last had it. Chosen: a speaker notices within this time that it
@@ -65,7 +65,7 @@ impl ChosenPods {
     fn ready_pods(&self, inputs: &RuleInputs<'_>) -> BTreeSet<(IpAddr, Port, SocketAddr)> {
         let ports: BTreeSet<(IpAddr, Port)> = self.forget_at.keys().map(|(vip, port, _)| (*vip, *port)).collect();
         let mut ready = BTreeSet::new();
-        for one in ports::candidates(&inputs.vips_with_rules()) {
+        for one in candidates(&inputs.vips_with_rules()) {
             for port in one.service.ports.iter().filter(|port| ports.contains(&(one.vip, **port))) {
                 let targets = one.targets(*port).filter(|(_, pod)| pod.ready);
                 ready.extend(targets.map(|(target, _)| (one.vip, *port, target)));

@@ -1,0 +1,271 @@
+//! The detector for nodes whose hellos have stopped.
+//!
+//! Such a node may have lost only its speaker or a second link. So its InternalIP gets probes by ARP or NDP for as long
+//! as its pods matter.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ironlb_model::{Interface, InterfaceName, LostHellos, MacAddr, Node, NodeName, Outage, Timestamp};
+
+use super::candidates::{Candidate, pods_on};
+use super::suspect::{MISSED, QUIET, RARER, Silence, Suspect, turns};
+use super::trust::Trust;
+use crate::inputs::is_on_link;
+use crate::{LostNodes, RuleInputs};
+
+/// The time for an answer, and the shortest time between two probes of one node.
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+
+/// The shortest time between two probes of this speaker, however many nodes are dead. Chosen: ARP inspection allows 15
+/// frames a second, and membership needs up to nine.
+const BETWEEN_PROBES: Duration = Duration::from_millis(250);
+
+/// A node that answers is probed for this long after the end of its hellos, and then gets pings. Chosen: longer than a
+/// shutdown, in which the speaker exits before the network stops.
+const WATCHED_FOR: Duration = Duration::from_mins(5);
+
+/// How this node probes another one by ARP or NDP.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Target {
+    last_hello: u64,
+    /// True if membership has found the node dead on this interface. The end of the hellos on another LAN says nothing
+    /// about the path to the pods.
+    is_dead: bool,
+    interface: InterfaceName,
+    /// The node's InternalIP.
+    address: IpAddr,
+    /// Other hosts, whose answers show that this node is not cut off.
+    witnesses: Vec<IpAddr>,
+    /// The time from the loss to the first probe, and the time between two probes that are not urgent.
+    delay: Duration,
+    period: Duration,
+}
+
+impl Silence {
+    /// Counts the last probe as unanswered.
+    fn count_probe(&mut self, host_heard_at: Option<Timestamp>) {
+        let Some(probed_at) = self.probed_at else { return };
+        if host_heard_at.is_none_or(|at| at < probed_at) {
+            self.unheard += 1;
+            if self.unheard >= MISSED {
+                // The fault may be at this node.
+                *self = Self::default();
+            }
+            return;
+        }
+
+        self.unheard = 0;
+        self.missed = self.missed.saturating_add(1);
+        let since = *self.since.get_or_insert(probed_at);
+        if self.missed >= MISSED {
+            let is_long = probed_at.since(since) >= Outage::LONG_AFTER;
+            self.outage = Some(if is_long { Outage::Long } else { Outage::Short });
+        }
+    }
+
+    /// True if the result of the next probe may soon change the rules.
+    fn is_undecided(self) -> bool {
+        self.outage != Some(Outage::Long) || self.unheard > 0
+    }
+}
+
+/// What this speaker knows about the probes of one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Probed {
+    suspect: Suspect,
+    target: Target,
+    lost_at: Timestamp,
+    /// `None` after [`WATCHED_FOR`].
+    probe_at: Option<Timestamp>,
+    /// The source of the node's last answer.
+    mac: Option<MacAddr>,
+    /// The last frame of any host on the interface.
+    host_heard_at: Option<Timestamp>,
+}
+
+impl Probed {
+    fn new(target: Target, has_answered: bool, now: Timestamp) -> Self {
+        let mut suspect = Suspect::default();
+        if target.is_dead && !has_answered {
+            suspect.silence = Silence { outage: Some(Outage::Short), since: Some(now), ..Silence::default() };
+        }
+        Self { suspect, lost_at: now, probe_at: Some(now + target.delay), target, mac: None, host_heard_at: None }
+    }
+
+    /// The time between two probes that are not urgent.
+    fn period(&self) -> Duration {
+        self.target.period.saturating_mul(if self.suspect.has_ready_pods() { 1 } else { RARER })
+    }
+
+    fn probe(&mut self, now: Timestamp) -> Vec<(InterfaceName, IpAddr, MacAddr)> {
+        let silence = &mut self.suspect.silence;
+        let is_silent = silence.probed_at.is_some();
+        silence.count_probe(self.host_heard_at);
+        silence.probed_at = Some(now);
+        self.probe_at = Some(now + if silence.is_undecided() { ANSWER_WITHIN } else { self.period() });
+
+        let Target { interface, address, witnesses, .. } = &self.target;
+        // After a probe without an answer, the node may have another MAC address.
+        let mut probes = vec![(interface.clone(), *address, self.mac.take().unwrap_or(MacAddr::BROADCAST))];
+        if is_silent && self.host_heard_at.is_none_or(|at| now.since(at) >= QUIET) {
+            probes.extend(witnesses.iter().map(|host| (interface.clone(), *host, MacAddr::BROADCAST)));
+        }
+        probes
+    }
+
+    /// Returns true if the node was dead.
+    fn hear_answer(&mut self, source: MacAddr, now: Timestamp) -> bool {
+        self.mac = Some(source);
+        let silence = self.suspect.end_silence(now);
+        // Other frames of the node do not delay the next probe.
+        if silence != Silence::default() {
+            self.probe_at = (now.since(self.lost_at) < WATCHED_FOR).then_some(now + self.period());
+        }
+        silence.outage.is_some()
+    }
+
+    /// True if the node has answered for [`WATCHED_FOR`], and no pod is avoided.
+    fn has_ended(&self) -> bool {
+        self.probe_at.is_none() && self.suspect.outage().is_none()
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct ProbedNodes {
+    nodes: BTreeMap<NodeName, Probed>,
+    /// The last hello of each lost node, whether it is a suspect or not.
+    lost: BTreeMap<NodeName, u64>,
+    /// The lost nodes that have answered since that hello. Membership does not correct its verdict about them.
+    answered: BTreeSet<NodeName>,
+    /// The lost nodes that have answered for [`WATCHED_FOR`].
+    watched: BTreeSet<NodeName>,
+    paused_until: Timestamp,
+}
+
+impl ProbedNodes {
+    /// Returns true if the hellos of a further node have stopped.
+    pub(super) fn set_lost(&mut self, lost: &LostNodes) -> bool {
+        let lost: BTreeMap<_, _> = lost.iter().map(|(node, lost)| (node.clone(), last_hello(lost))).collect();
+        let has_new_loss = lost.iter().any(|(node, hello)| self.lost.get(node) != Some(hello));
+        self.watched.extend(self.nodes.iter().filter(|(_, one)| one.has_ended()).map(|(node, _)| node.clone()));
+        self.watched.retain(|node| self.lost.get(node) == lost.get(node));
+        self.answered.retain(|node| self.lost.get(node) == lost.get(node));
+        self.lost = lost;
+        has_new_loss
+    }
+
+    /// `None` if this detector does not judge the node.
+    pub(super) fn target_for(&self, inputs: &RuleInputs<'_>, external: &[&Interface], node: &Node) -> Option<Target> {
+        let lost = inputs.lost.get(&node.name).filter(|_| !self.watched.contains(&node.name))?;
+        target(inputs, external, node, lost)
+    }
+
+    /// Probes those of these nodes that have pods, and no others.
+    pub(super) fn update(
+        &mut self,
+        targets: Vec<(&NodeName, Target)>,
+        candidates: &[Candidate<'_>],
+        trust: Trust,
+        now: Timestamp,
+    ) {
+        let mut before = std::mem::take(&mut self.nodes);
+        for (name, target) in targets {
+            let mut probed = match before.remove(name) {
+                Some(known) if known.target.last_hello == target.last_hello => Probed { target, ..known },
+                _ if trust == Trust::AllNodes => Probed::new(target, self.answered.contains(name), now),
+                _ => continue,
+            };
+            probed.suspect.set_services(pods_on(name, candidates), now);
+            // A pod may have become ready.
+            probed.probe_at = probed.probe_at.map(|at| at.min(now + probed.period()));
+            if probed.suspect.has_pods() && (trust == Trust::AllNodes || probed.suspect.outage().is_some()) {
+                self.nodes.insert(name.clone(), probed);
+            }
+        }
+    }
+
+    pub(super) fn suspects(&self) -> impl Iterator<Item = (&NodeName, &Suspect)> {
+        self.nodes.iter().map(|(node, probed)| (node, &probed.suspect))
+    }
+
+    pub(super) fn update_at(&self) -> Option<Timestamp> {
+        self.nodes.values().any(Probed::has_ended).then_some(Timestamp::ZERO)
+    }
+
+    pub(super) fn probe_at(&self) -> Option<Timestamp> {
+        Some(self.nodes.values().filter_map(|one| one.probe_at).min()?.max(self.paused_until))
+    }
+
+    pub(super) fn next_probes(&mut self, now: Timestamp) -> Vec<(InterfaceName, IpAddr, MacAddr)> {
+        let due = self.nodes.values_mut().filter(|one| one.probe_at.is_some_and(|at| at <= now));
+        let Some(probed) = due.min_by_key(|one| one.probe_at) else { return Vec::new() };
+        self.paused_until = now + BETWEEN_PROBES;
+        probed.probe(now)
+    }
+
+    /// Returns true if a dead node has returned.
+    pub(super) fn hear(
+        &mut self,
+        interface: &InterfaceName,
+        sender: Option<(IpAddr, MacAddr)>,
+        now: Timestamp,
+    ) -> bool {
+        let mut has_returned = false;
+        for (node, probed) in self.nodes.iter_mut().filter(|(_, one)| one.target.interface == *interface) {
+            probed.host_heard_at = Some(now);
+            if let Some((address, source)) = sender
+                && address == probed.target.address
+            {
+                has_returned |= probed.hear_answer(source, now);
+                self.answered.insert(node.clone());
+            }
+        }
+        has_returned
+    }
+}
+
+fn last_hello(lost: &BTreeMap<InterfaceName, LostHellos>) -> u64 {
+    lost.values().map(|hellos| hellos.last_hello).max().unwrap_or_default()
+}
+
+/// `None` if this node cannot probe the node's InternalIP, or if the node's hellos still arrive there.
+fn target(
+    inputs: &RuleInputs<'_>,
+    external: &[&Interface],
+    node: &Node,
+    lost: &BTreeMap<InterfaceName, LostHellos>,
+) -> Option<Target> {
+    let on_link = external.iter().filter_map(|nic| Some((*nic, internal_ip_on(nic, node)?)));
+    // Of two interfaces on one subnet, only one has hellos.
+    let (nic, address) = on_link.min_by_key(|(nic, _)| !inputs.heard.contains_key(&nic.name))?;
+    if !lost.contains_key(&nic.name) && inputs.heard.get(&nic.name).is_some_and(|heard| heard.contains(&node.name)) {
+        return None;
+    }
+
+    let own = &inputs.report.node;
+    let others: BTreeSet<&NodeName> = inputs.heard.values().flatten().filter(|other| **other != node.name).collect();
+    let earlier = others.range::<&NodeName, _>(..own);
+    let later = others.range::<&NodeName, _>(own..);
+
+    // Each speaker takes the next node by name, so that no node must answer all of them.
+    let mut next_nodes = later.chain(earlier.clone()).filter_map(|other| inputs.snapshot.nodes.get(*other));
+    let next_node = next_nodes.find_map(|other| internal_ip_on(nic, other));
+    let mut gateways = inputs.report.gateways.iter().copied().chain(inputs.snapshot.layer2_gateways());
+    let gateway = gateways.find(|gateway| is_on_link(&nic.prefixes, *gateway));
+
+    Some(Target {
+        last_hello: last_hello(lost),
+        is_dead: lost.get(&nic.name).is_some_and(|hellos| hellos.is_dead),
+        interface: nic.name.clone(),
+        address,
+        witnesses: gateway.into_iter().chain(next_node).collect(),
+        delay: turns(earlier.count()),
+        period: turns(others.len() + 1).max(ANSWER_WITHIN),
+    })
+}
+
+fn internal_ip_on(nic: &Interface, node: &Node) -> Option<IpAddr> {
+    node.addresses.iter().copied().find(|address| !nic.no_arp && is_on_link(&nic.prefixes, *address))
+}
