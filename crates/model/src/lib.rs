@@ -21,7 +21,6 @@ mod bgp;
 mod eip;
 mod eligibility;
 mod endpoints;
-mod endpoints_map;
 mod event;
 mod hash;
 mod hello_key;
@@ -46,6 +45,7 @@ mod route;
 mod rules;
 mod selector;
 mod service;
+mod service_map;
 mod settings;
 mod snapshot;
 mod speaker;
@@ -59,7 +59,6 @@ pub use bgp::{BgpConf, BgpPeer, ConfNodes, NodeSession, PeerNodes, SessionError}
 pub use eip::{Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing};
 pub use eligibility::{Choices, ExcludeLabel, Holders, NodeRank, Preference, Served};
 pub use endpoints::{Endpoint, Endpoints, PodAddress, PodKey, SliceTargets};
-pub use endpoints_map::{EndpointsMap, ReplacedEndpoints};
 pub use event::{Event, EventType};
 pub use hash::{SplitMix64, fnv, seeded_fnv};
 pub use hello_key::HelloKey;
@@ -99,6 +98,7 @@ pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, PortName, Service, ShortVec, TrafficPolicy,
     Transport,
 };
+pub use service_map::{EndpointsMap, ReplacedEndpoints};
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::{SharedMap, Snapshot};
 pub use speaker::{
