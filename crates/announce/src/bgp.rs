@@ -40,7 +40,7 @@ pub use sessions::SessionSpec;
 /// packets on the old path have arrived.
 pub const SHUTDOWN_WAIT: Duration = Duration::from_secs(5);
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BgpPlan {
     /// This node's AS number and router ID. The error is the reason why this node has no sessions.
     pub own: Result<BgpIdentity, WithholdCause>,

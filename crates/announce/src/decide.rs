@@ -19,7 +19,7 @@ use crate::{Gateways, LocalView, Memory, Snapshot, WithholdCause, health};
 /// `withheld`.
 ///
 /// A vip with both protocols is in `layer2` or `withheld` by the rules of Layer 2 alone. It may also be in `bgp`.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Announcements {
     /// The vips that this node should own in Layer 2.
     pub layer2: BTreeMap<IpAddr, Layer2Spec>,

@@ -7,7 +7,7 @@ use ironlb_model::{BlockedPath, InterfaceName, Interfaces};
 use crate::Snapshot;
 
 /// The network plugins that can handle Services before kube-proxy does, each with an interface that shows it.
-const OTHER_PROXIES: [(&str, &str); 3] =
+pub(crate) const OTHER_PROXIES: [(&str, &str); 3] =
     [("Cilium", "cilium_host"), ("Calico's eBPF mode", "bpfin.cali"), ("Antrea", "antrea-gw0")];
 
 /// The network plugin that may bypass the rules. The node still forwards packets, but a cordon must not rely on that.

@@ -1,6 +1,7 @@
 //! What one node announces, by which protocol, and why it does not announce the other vips.
 //!
 //! Each step is a file:
+//! - `inputs`: what a decision gets of the pods;
 //! - `vips`: which vips exist, and their protocol;
 //! - `candidates`, `interface`, `health`, `judge`: which nodes may announce a vip, and why another node may not;
 //! - `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
@@ -36,6 +37,7 @@ mod elect;
 mod forwarding;
 mod gateways;
 mod health;
+mod inputs;
 mod interface;
 mod judge;
 mod kube_proxy;
@@ -62,6 +64,7 @@ pub use decide::Announcements;
 pub use drain::{Drain, drain};
 pub use forwarding::{blocked_paths, other_proxy};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
+pub use inputs::{Objects, without_pod_interfaces};
 pub use ironlb_model::ExcludeLabel;
 pub use local_view::{Established, LocalView, ProxyAnswer, ProxyProbe};
 pub use memory::Memory;

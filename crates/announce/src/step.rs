@@ -12,7 +12,7 @@ use crate::vips::{Vip, vips};
 use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
 
 /// One decision of a speaker.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
     pub announcements: Announcements,
     /// The probes for kube-proxy on this node. The caller repeats each until the answer is yes, and puts the answers

@@ -247,6 +247,7 @@ fn assemble(links: &[LinkMessage], addresses: &[AddressMessage]) -> Interfaces {
             loopback: link.header.flags.contains(LinkFlags::Loopback),
             no_arp: link.header.flags.contains(LinkFlags::Noarp),
             bridge: is_kind(link, InfoKind::Bridge),
+            veth: is_kind(link, InfoKind::Veth) || is_kind(link, InfoKind::Netkit),
         };
         by_name.insert(interface.name.clone(), interface);
     }

@@ -98,6 +98,7 @@ mod tests {
                 no_arp: false,
                 secondary: Vec::new(),
                 bridge: false,
+                veth: false,
             };
             let interfaces = Interfaces { by_name: [(eth0.name.clone(), eth0)].into() };
             link.update(Some(address), &interfaces, has_clients, Timestamp::from_millis(millis));

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, ProxyAnswer, ProxyProbe, Snapshot, Step};
+use ironlb_announce::{Drain, Established, Objects, ProxyAnswer, ProxyProbe, Snapshot, Step};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
     ServiceId, SpeakerReport, Timestamp, WallTime,
 };
-use ironlb_rules::{LostNodes, changes_rules};
+use ironlb_rules::LostNodes;
 
 use crate::HandOver;
 
@@ -46,9 +46,9 @@ pub struct LocalFacts {
 #[expect(clippy::large_enum_variant, reason = "only a few inputs wait at a time")]
 pub enum Input<'a> {
     /// All objects of the cluster that matter, from the watches.
-    Snapshot(Arc<Snapshot>),
+    Snapshot(Objects),
     /// The snapshot that the last speaker of this node kept. It counts if the watches have none after 5 s.
-    KeptSnapshot(Arc<Snapshot>),
+    KeptSnapshot(Objects),
     /// The interfaces of this node.
     Interfaces(Arc<Interfaces>),
     /// Other facts about this node.
@@ -151,12 +151,13 @@ pub enum Event {
     KeptSnapshot(bool),
 }
 
-/// One decision, with all that must be written because of it. The large parts are shared, because each change of a pod
-/// copies and compares it.
-#[derive(Debug, Clone, PartialEq)]
+/// One decision, with all that must be written because of it.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
-    /// The objects. The decision also holds for each later snapshot that [changes nothing](ironlb_rules::changes_decision).
+    /// See [`Objects::reduced`].
     pub snapshot: Arc<Snapshot>,
+    /// The interfaces of this node, without those of pods.
+    pub interfaces: Arc<Interfaces>,
     /// False if the objects may be out of date.
     pub is_current: bool,
     /// Set while the objects are out of date: when they were last current, also if that was in an earlier speaker.
@@ -177,21 +178,6 @@ pub struct Decision {
     /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file
     /// and corrects no write of another process, because that may be the next speaker.
     pub kept: Option<(Arc<HandOver>, Vec<HelloKey>)>,
-}
-
-impl Decision {
-    /// True if the nftables rules may differ from those for the `old` decision. See [`changes_rules`] for an exception.
-    #[must_use]
-    #[deny(unused_variables, reason = "a new field must be compared")]
-    pub fn changes_rules(&self, old: &Self) -> bool {
-        let Self { snapshot, is_current, last_contact, step, heard, lost, move_requests, report, runs_bgp: _, kept: _ } =
-            self;
-        let is_same = (is_current, last_contact) == (&old.is_current, &old.last_contact)
-            && (heard, lost, move_requests) == (&old.heard, &old.lost, &old.move_requests)
-            && (Arc::ptr_eq(report, &old.report) || report.shared == old.report.shared)
-            && (Arc::ptr_eq(step, &old.step) || *step == old.step);
-        !is_same || changes_rules(&old.snapshot, snapshot)
-    }
 }
 
 /// What the Speaker object shows of the decisions.

@@ -10,10 +10,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, Memory, Snapshot, Step, step};
+use ironlb_announce::{Boot, ExcludeLabel, Memory, Objects, Snapshot, Step, step, without_pod_interfaces};
 use ironlb_membership::{Config, Keys, Lan};
-use ironlb_model::{InterfaceName, Interfaces, Node, Taken, Timestamp, WallTime};
-use ironlb_rules::changes_decision;
+use ironlb_model::{EndpointsMap, InterfaceName, Interfaces, Node, Taken, Timestamp, WallTime};
 
 use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
@@ -66,14 +65,22 @@ pub struct Speaker {
     /// `None` before the first decision.
     sessions: Option<Sessions>,
 
+    /// See [`Objects::reduced`].
     snapshot: Option<Arc<Snapshot>>,
+    pods: EndpointsMap,
+    /// True if the last decision has got `pods`.
+    reads_pods: bool,
     /// The snapshot of the last speaker, until it is used or the watches have one.
-    kept_snapshot: Option<Arc<Snapshot>>,
+    kept_snapshot: Option<Objects>,
     /// True if the watches have had a snapshot.
     has_listed: bool,
     /// See [`LocalView::current_since`](ironlb_announce::LocalView::current_since).
     current_since: Option<Timestamp>,
     staleness: Option<Staleness>,
+    all_interfaces: Arc<Interfaces>,
+    /// See [`Decision::interfaces`].
+    node_interfaces: Arc<Interfaces>,
+    /// The same, but a LAN without a carrier keeps its last addresses.
     interfaces: Arc<Interfaces>,
     /// Since when an interface is down. A short loss of the carrier changes no owner.
     down_since: BTreeMap<InterfaceName, Timestamp>,
@@ -117,10 +124,14 @@ impl Speaker {
             ring_exit: None,
             sessions: None,
             snapshot: None,
+            pods: EndpointsMap::default(),
+            reads_pods: false,
             kept_snapshot: None,
             has_listed: false,
             current_since: None,
             staleness: None,
+            all_interfaces: Arc::default(),
+            node_interfaces: Arc::default(),
             interfaces: Arc::default(),
             down_since: BTreeMap::new(),
             cluster_link: ClusterLink::default(),
@@ -150,7 +161,10 @@ impl Speaker {
                 self.kept_snapshot = if self.snapshot.is_none() { Some(snapshot) } else { None };
                 self.schedule_decision();
             }
-            Input::Interfaces(interfaces) => self.set_interfaces(interfaces),
+            Input::Interfaces(interfaces) => {
+                self.all_interfaces = interfaces;
+                self.select_interfaces();
+            }
             Input::Facts(facts) => self.set_facts(facts),
             Input::Keys(keys) => {
                 self.keys.offer(keys);
@@ -214,6 +228,27 @@ impl Speaker {
         self.lans.iter().filter_map(|(name, lan)| Some((name.clone(), lan.valid_until()?))).collect()
     }
 
+    /// Leaves out the interfaces of pods, as soon as the objects show which others are needed.
+    fn select_interfaces(&mut self) {
+        let selected = match &self.snapshot {
+            Some(snapshot) => Arc::new(without_pod_interfaces(&self.all_interfaces, snapshot, self.in_use(snapshot))),
+            None => Arc::clone(&self.all_interfaces),
+        };
+        if selected != self.node_interfaces {
+            self.node_interfaces = Arc::clone(&selected);
+            self.set_interfaces(selected);
+        }
+    }
+
+    /// The interfaces that matter even without an address, which they may have lost with their carrier.
+    fn in_use<'a>(&'a self, snapshot: &'a Snapshot) -> BTreeSet<&'a InterfaceName> {
+        let mut names: BTreeSet<_> = self.lans.keys().chain(&self.cluster_link.interface).collect();
+        names.extend(snapshot.speakers.get(&self.config.node).into_iter().flat_map(|report| &report.lans));
+        names.extend(self.facts.can_reach.values());
+        names.extend(self.facts.default_next_hops.iter().map(|hop| &hop.interface));
+        names
+    }
+
     fn set_interfaces(&mut self, mut interfaces: Arc<Interfaces>) {
         self.down_since.retain(|name, _| interfaces.by_name.get(name).is_some_and(|interface| !interface.up));
         for interface in interfaces.by_name.values().filter(|interface| !interface.up) {
@@ -243,12 +278,13 @@ impl Speaker {
             self.current_since = None;
         }
         self.facts = facts;
+        self.select_interfaces();
         self.set_links();
         self.schedule_decision();
     }
 
     /// Takes a snapshot from the watches, which ends the use of the kept one.
-    fn set_listed_snapshot(&mut self, snapshot: Arc<Snapshot>) {
+    fn set_listed_snapshot(&mut self, snapshot: Objects) {
         if !std::mem::replace(&mut self.has_listed, true) {
             self.schedule_decision();
         }
@@ -260,16 +296,16 @@ impl Speaker {
         self.set_snapshot(snapshot);
     }
 
-    fn set_snapshot(&mut self, snapshot: Arc<Snapshot>) {
-        // During a planned move, the decision has a changed copy, which the worker does not replace.
-        let is_same = self.planned_moves.deadline().is_none()
-            && self.snapshot.as_ref().is_some_and(|old| !changes_decision(old, &snapshot, &self.config.node));
+    fn set_snapshot(&mut self, Objects { reduced: snapshot, pods }: Objects) {
+        let is_same = self.snapshot.as_ref() == Some(&snapshot) && (!self.reads_pods || self.pods == pods);
+        self.pods = pods;
 
         self.correct_wrong_answers(&snapshot);
         self.snapshot = Some(snapshot);
         self.forget_removed_nodes();
         self.choose_keys();
         if !is_same {
+            self.select_interfaces();
             self.schedule_decision();
         }
     }
@@ -351,7 +387,10 @@ impl Speaker {
 
         let snapshot = self.delay_planned_move(snapshot);
         let view = self.view(&snapshot);
-        let step = step(&snapshot, &view, &mut self.memory, self.now);
+        // A node with a fault may reach only its own pods, so their nodes now matter with the policy `Cluster` too.
+        self.reads_pods = !view.faults.is_empty();
+        let complete = self.reads_pods.then(|| snapshot.with_endpoints(self.pods.clone()));
+        let step = step(complete.as_ref().unwrap_or(&snapshot), &view, &mut self.memory, self.now);
         self.paused_until = self.now + pause_after(&snapshot);
         self.sessions = Some(Sessions::of(&step.announcements.bgp, &self.facts));
 
@@ -388,6 +427,7 @@ impl Speaker {
 
         let decision = Decision {
             snapshot,
+            interfaces: Arc::clone(&self.node_interfaces),
             is_current: self.current_since.is_some(),
             last_contact: self.facts.last_contact,
             step: Arc::new(step),

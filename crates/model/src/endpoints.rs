@@ -208,20 +208,9 @@ impl Endpoints {
         self.usable_on(node, family) || self.is_replaced_on(node, family)
     }
 
-    /// True if both have usable endpoints on the same nodes, and ready ones in the same families.
-    #[must_use]
-    pub fn is_usable_like(&self, other: &Self) -> bool {
-        self.ready == other.ready && self.places(&self.usable).eq(other.places(&other.usable))
-    }
-
-    /// True if [`Endpoints::is_replaced_on`] is the same for both on each node.
-    #[must_use]
-    pub fn is_replaced_like(&self, other: &Self) -> bool {
-        self.places(&self.replaced).eq(other.places(&other.replaced))
-    }
-
-    fn places(&self, indexes: &[usize]) -> impl Iterator<Item = (IpFamily, Option<&NodeName>)> {
-        indexes.iter().map(|n| self.place(*n))
+    /// For each family and node, one endpoint that is usable or [replaced](Endpoints::is_replaced_on).
+    pub fn one_on_each_node(&self) -> impl Iterator<Item = &Endpoint> {
+        self.usable.iter().chain(&self.replaced).map(|n| &self.endpoints[*n])
     }
 
     /// The nodes with an endpoint in any state, each once. This reads all endpoints.

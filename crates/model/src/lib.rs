@@ -39,6 +39,7 @@ mod policy;
 mod pools;
 mod reason;
 mod record;
+mod reducer;
 mod rendezvous;
 mod request;
 mod route;
@@ -86,6 +87,7 @@ pub use policy::{
 pub use pools::{EipIndex, Overlap, Pools};
 pub use reason::{Reason, Severity};
 pub use record::{Allocated, Record};
+pub use reducer::Reducer;
 pub use rendezvous::{NodeKey, VipKey, compare_preference};
 pub use request::{Request, RequestDetails, RequestSource};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
@@ -98,7 +100,7 @@ pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, PortName, Service, ShortVec, TrafficPolicy,
     Transport,
 };
-pub use service_map::{EndpointsMap, ReplacedEndpoints};
+pub use service_map::{EndpointsMap, Replaced, ServiceMap};
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::{SharedMap, Snapshot};
 pub use speaker::{

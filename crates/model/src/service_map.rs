@@ -1,4 +1,4 @@
-//! The endpoints of many Services, in a map whose copies share all that has not changed.
+//! A value for each Service, in a map whose copies share all that has not changed.
 
 use std::sync::Arc;
 
@@ -10,53 +10,56 @@ use crate::{Endpoints, ServiceId};
 /// root of the number of Services is best.
 const CHUNK: usize = 32;
 
-type Entry = (ServiceId, Arc<Endpoints>);
+type Entry<V> = (ServiceId, Arc<V>);
 
-/// The endpoints of each Service, sorted by Service.
+/// The endpoints of each Service.
+pub type EndpointsMap = ServiceMap<Endpoints>;
+
+/// A value for each Service with endpoints, sorted by Service.
 ///
 /// Each change of a pod makes a new snapshot, and three threads compare it with the last one. Both snapshots share all
 /// chunks but one, so neither the copy nor the comparison reads the other Services.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct EndpointsMap {
+pub struct ServiceMap<V> {
     /// No chunk is empty.
-    chunks: Vec<Arc<Vec<Entry>>>,
+    chunks: Vec<Arc<Vec<Entry<V>>>>,
 }
 
-/// A Service whose endpoints were replaced. They may still be equal, because a tenant decides how long that comparison
+/// A Service whose value was replaced. Both may still be equal, because a tenant decides how long that comparison
 /// takes.
 #[derive(Debug, Clone, Copy)]
-pub struct ReplacedEndpoints<'a> {
+pub struct Replaced<'a, V> {
     /// The Service.
     pub id: &'a ServiceId,
-    /// Its endpoints in the older map.
-    pub old: &'a Arc<Endpoints>,
-    /// Its endpoints in the newer map.
-    pub new: &'a Arc<Endpoints>,
+    /// Its value in the older map.
+    pub old: &'a Arc<V>,
+    /// Its value in the newer map.
+    pub new: &'a Arc<V>,
 }
 
-impl EndpointsMap {
+impl<V> ServiceMap<V> {
     /// `None` for a Service without an EndpointSlice.
     #[must_use]
-    pub fn get(&self, id: &ServiceId) -> Option<&Arc<Endpoints>> {
+    pub fn get(&self, id: &ServiceId) -> Option<&Arc<V>> {
         let chunk = self.chunks.get(self.chunk_for(id))?;
         Some(&chunk[search(chunk, id).ok()?].1)
     }
 
     /// All entries, sorted by Service.
-    pub fn iter(&self) -> impl Iterator<Item = (&ServiceId, &Arc<Endpoints>)> {
-        self.chunks.iter().flat_map(|chunk| chunk.iter()).map(|(id, endpoints)| (id, endpoints))
+    pub fn iter(&self) -> impl Iterator<Item = (&ServiceId, &Arc<V>)> {
+        self.chunks.iter().flat_map(|chunk| chunk.iter()).map(|(id, value)| (id, value))
     }
 
-    /// Adds or replaces the endpoints of a Service.
-    pub fn insert(&mut self, id: ServiceId, endpoints: Arc<Endpoints>) {
+    /// Adds or replaces the value of a Service.
+    pub fn insert(&mut self, id: ServiceId, value: Arc<V>) {
         let number = self.chunk_for(&id);
         let Some(chunk) = self.chunks.get_mut(number).map(Arc::make_mut) else {
-            return self.chunks.push(Arc::new(vec![(id, endpoints)]));
+            return self.chunks.push(Arc::new(vec![(id, value)]));
         };
 
         match search(chunk, &id) {
-            Ok(index) => chunk[index].1 = endpoints,
-            Err(index) => chunk.insert(index, (id, endpoints)),
+            Ok(index) => chunk[index].1 = value,
+            Err(index) => chunk.insert(index, (id, value)),
         }
         if chunk.len() >= 2 * CHUNK {
             let second_half = chunk.split_off(CHUNK);
@@ -75,20 +78,21 @@ impl EndpointsMap {
     }
 
     /// `None` unless both maps have the same Services.
-    pub(crate) fn replaced_since<'a>(&'a self, older: &'a Self) -> Option<Vec<ReplacedEndpoints<'a>>> {
+    #[must_use]
+    pub fn replaced_since<'a>(&'a self, older: &'a Self) -> Option<Vec<Replaced<'a, V>>> {
         let mut replaced = Vec::new();
         let mut old_entries = older.not_shared_with(self);
         for (id, new) in self.not_shared_with(older) {
             let (_, old) = old_entries.next().filter(|(old_id, _)| old_id == id)?;
             if !Arc::ptr_eq(old, new) {
-                replaced.push(ReplacedEndpoints { id, old, new });
+                replaced.push(Replaced { id, old, new });
             }
         }
         old_entries.next().is_none().then_some(replaced)
     }
 
     /// The entries of the chunks that the other map does not have at the same position.
-    fn not_shared_with<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Entry> {
+    fn not_shared_with<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Entry<V>> {
         let chunks = self.chunks.iter().enumerate();
         chunks
             .filter(|(number, own)| other.chunks.get(*number).is_none_or(|chunk| !Arc::ptr_eq(chunk, own)))
@@ -101,22 +105,22 @@ impl EndpointsMap {
     }
 }
 
-fn search(chunk: &[Entry], id: &ServiceId) -> Result<usize, usize> {
+fn search<V>(chunk: &[Entry<V>], id: &ServiceId) -> Result<usize, usize> {
     chunk.binary_search_by(|(other, _)| other.cmp(id))
 }
 
 /// Equal maps can have different chunks.
-impl PartialEq for EndpointsMap {
+impl<V: Eq> PartialEq for ServiceMap<V> {
     fn eq(&self, other: &Self) -> bool {
         self.not_shared_with(other).eq(other.not_shared_with(self))
     }
 }
 
-impl Eq for EndpointsMap {}
+impl<V: Eq> Eq for ServiceMap<V> {}
 
 /// Takes each Service at most once, in any order.
-impl FromIterator<Entry> for EndpointsMap {
-    fn from_iter<I: IntoIterator<Item = Entry>>(entries: I) -> Self {
+impl<V> FromIterator<Entry<V>> for ServiceMap<V> {
+    fn from_iter<I: IntoIterator<Item = Entry<V>>>(entries: I) -> Self {
         let mut entries = Vec::from_iter(entries);
         entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
 
@@ -135,7 +139,7 @@ mod tests {
     use super::*;
     use crate::{Endpoint, IpFamily, PodKey};
 
-    fn entry(service: u16, pod: u8) -> Entry {
+    fn entry(service: u16, pod: u8) -> Entry<Endpoints> {
         let pod = PodKey::of(&pod.to_string());
         let endpoint =
             Endpoint { node: None, pod, family: IpFamily::V4, ready: true, serving: true, terminating: false };
@@ -151,7 +155,7 @@ mod tests {
             let (mut map, mut reference) = (EndpointsMap::default(), BTreeMap::new());
             for (first, count, pod) in steps {
                 let (old_map, old_reference) = (map.clone(), reference.clone());
-                let entries: Vec<Entry> = (first..first + count).map(|n| entry(n, pod.unwrap_or_default())).collect();
+                let entries: Vec<_> = (first..first + count).map(|n| entry(n, pod.unwrap_or_default())).collect();
                 for (id, endpoints) in &entries {
                     if pod.is_some() {
                         map.insert(id.clone(), Arc::clone(endpoints));

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BgpConf, BgpPeer, Eip, EipName, EndpointsMap, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
-    Policy, ReplacedEndpoints, Reported, Service, ServiceId, Settings, SpeakerReport,
+    BgpConf, BgpPeer, Eip, EipName, Endpoints, EndpointsMap, Issue, Namespace, NamespaceName, Node, NodeName,
+    OtherLoadBalancer, Policy, Replaced, Reported, Service, ServiceId, Settings, SpeakerReport,
 };
 
 /// The cluster at one moment, as the watches show it.
@@ -110,34 +110,19 @@ impl<R> Snapshot<R> {
     }
 }
 
-impl<R: Eq> Snapshot<R> {
+impl<R: Clone + Eq> Snapshot<R> {
+    /// The same objects with other endpoints.
+    #[must_use]
+    pub fn with_endpoints(&self, endpoints: EndpointsMap) -> Self {
+        Self { endpoints, ..self.clone() }
+    }
+
     /// The endpoints that were replaced since the `old` snapshot. `None` if the snapshots differ in more than that.
     #[must_use]
-    #[deny(unused_variables, reason = "a new field must be compared")]
-    pub fn replaced_endpoints<'a>(&'a self, old: &'a Self) -> Option<Vec<ReplacedEndpoints<'a>>> {
-        let Self {
-            settings,
-            services,
-            eips,
-            namespaces,
-            nodes,
-            endpoints,
-            speakers,
-            bgp_confs,
-            bgp_peers,
-            policies,
-            issues,
-            openelb,
-            late_openelb,
-            other_load_balancers,
-        } = self;
-        // Unchanged objects share their allocation, so these comparisons read only keys and pointers.
-        let is_same = (speakers, nodes, eips, services) == (&old.speakers, &old.nodes, &old.eips, &old.services)
-            && (bgp_confs, bgp_peers, policies) == (&old.bgp_confs, &old.bgp_peers, &old.policies)
-            && (settings, namespaces, issues) == (&old.settings, &old.namespaces, &old.issues)
-            && (openelb, late_openelb, other_load_balancers)
-                == (&old.openelb, &old.late_openelb, &old.other_load_balancers);
-        if is_same { endpoints.replaced_since(&old.endpoints) } else { None }
+    pub fn replaced_endpoints<'a>(&'a self, old: &'a Self) -> Option<Vec<Replaced<'a, Endpoints>>> {
+        // Unchanged objects share their allocation, so this comparison reads only keys and pointers.
+        let is_rest_equal = self.with_endpoints(old.endpoints.clone()) == *old;
+        if is_rest_equal { self.endpoints.replaced_since(&old.endpoints) } else { None }
     }
 }
 

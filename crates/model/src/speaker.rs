@@ -45,6 +45,8 @@ pub struct Interface {
     pub no_arp: bool,
     /// True for a bridge. A bridge of containers or virtual machines has no carrier while none of them runs.
     pub bridge: bool,
+    /// True for the kinds that connect a pod to its node: `veth` and `netkit`.
+    pub veth: bool,
 }
 
 impl Interface {

@@ -5,11 +5,11 @@ use std::net::IpAddr;
 
 use ironlb_announce::{Memory, Snapshot, Step, Vip, WithholdCause, vips};
 use ironlb_model::{
-    Interface, InterfaceName, Interfaces, LostHellos, Neighbor, NodeName, Prefix, RoutingNumbers, SpeakerReport,
-    Timestamp, is_link_local, is_subnet,
+    Interface, InterfaceName, Interfaces, LostHellos, Neighbor, NodeName, Prefix, RoutingNumbers, ServiceMap,
+    SpeakerReport, Timestamp, is_link_local, is_subnet,
 };
 
-use crate::NodeProbes;
+use crate::{NodeProbes, Placement};
 
 /// The nodes whose hellos have stopped, each with the interfaces of this node on which they have.
 pub type LostNodes = BTreeMap<NodeName, BTreeMap<InterfaceName, LostHellos>>;
@@ -38,7 +38,9 @@ pub enum ConnectionDraining {
 /// The facts that the rules follow from.
 #[derive(Debug, Clone, Copy)]
 pub struct RuleInputs<'a> {
+    /// See [`Objects::reduced`](ironlb_announce::Objects::reduced). Only pod failover also gets the complete pods.
     pub snapshot: &'a Snapshot,
+    pub placements: &'a ServiceMap<Placement>,
     /// False if the snapshot may be out of date.
     pub is_current: bool,
     /// Set while it is out of date: when it was last current.

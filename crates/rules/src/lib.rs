@@ -10,17 +10,17 @@
 
 #![forbid(unsafe_code)]
 
-mod changes;
 mod draining;
 mod inputs;
+mod placement;
 mod plan;
 mod pod_failover;
 
-pub use changes::{changes_decision, changes_rules};
 pub use draining::{NodeProbes, PathChecks};
 pub use inputs::{ConnectionDraining, LostNodes, ProxyMode, RuleInputs};
+pub use placement::Placement;
 pub use plan::RulePlan;
-pub use pod_failover::{ChosenPods, DeadNodes, ObservedPods};
+pub use pod_failover::{ChosenPods, DeadNodes, ObservedPods, PodRules};
 
 /// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further
 /// addresses reject nothing, or stay silent. Chosen: five for each of 10,000 Services.

@@ -7,8 +7,7 @@ use std::net::IpAddr;
 
 use ironlb_announce::{Vip, other_proxy};
 use ironlb_model::{
-    AddressRange, Interface, InterfaceName, IpFamily, NodeName, Outage, Pool, Prefix, Rejected, Replies, Rules,
-    TrafficPolicy, is_link_local,
+    AddressRange, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, is_link_local,
 };
 
 use crate::draining::Rings;
@@ -25,12 +24,10 @@ pub struct RulePlan {
     pub too_many_nodes: Option<IpAddr>,
     /// The network plugin because of which this cordoned node keeps its vips.
     pub other_proxy: Option<&'static str>,
-    /// For each family with [`Rules::pod_failover`]: the nodes whose pods get no new connections.
-    pub avoided: BTreeMap<IpFamily, BTreeMap<NodeName, Outage>>,
 }
 
 impl RuleInputs<'_> {
-    /// Computes the rules, except those of [`RulePlan::add_pod_failover`]. This reads all Services, so do not call it
+    /// Computes the rules, except those of pod failover. This reads all Services, so do not call it
     /// in the thread that sends hellos.
     #[must_use]
     pub fn plan(&self) -> RulePlan {
@@ -52,7 +49,7 @@ impl RuleInputs<'_> {
                 interfaces: external.iter().map(|nic| nic.index).collect(),
                 sources: allowed_sources(vips),
                 hops,
-                retried: (self.proxy == ProxyMode::Netfilter).then(|| retried_vips(vips).collect()),
+                retried: (self.proxy == ProxyMode::Netfilter).then(|| self.retried_vips(vips, family)),
                 echo_address: first_address(&external, family),
                 rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
                 replies: self.replies(family),
@@ -71,6 +68,17 @@ impl RuleInputs<'_> {
         let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
         let owns_vips = !self.step.announcements.layer2.is_empty();
         if drains && is_cordoned && owns_vips { other_proxy(self.interfaces) } else { None }
+    }
+
+    fn retried_vips(&self, vips: &[Vip<'_>], family: IpFamily) -> Vec<IpAddr> {
+        let mut retried = Vec::new();
+        for vip in vips {
+            let mut placements = vip.holders.served.iter().filter_map(|(service, _)| self.placements.get(&service.id));
+            if placements.any(|placement| placement.retried.contains(&family)) {
+                retried.push(vip.address);
+            }
+        }
+        retried
     }
 
     fn replies(&self, family: IpFamily) -> Option<Replies> {
@@ -136,22 +144,6 @@ fn only_forwarding(rules: Rules) -> Rules {
 fn first_address(nics: &[&Interface], family: IpFamily) -> Option<IpAddr> {
     let prefixes = nics.iter().flat_map(|nic| &nic.prefixes).filter(|prefix| !is_link_local(prefix));
     prefixes.map(Prefix::addr).find(|address| IpFamily::of(*address) == family)
-}
-
-fn retried_vips(vips: &[Vip<'_>]) -> impl Iterator<Item = IpAddr> {
-    vips.iter().filter(|vip| can_choose_another_node(vip)).map(|vip| vip.address)
-}
-
-/// True if a repeated SYN for a Service of the vip can get a pod on another node.
-///
-/// With `Local`, a node uses only its own pods. With session affinity, kube-proxy chooses the same pod again.
-fn can_choose_another_node(vip: &Vip<'_>) -> bool {
-    vip.holders
-        .served
-        .iter()
-        .filter(|(service, _)| service.traffic_policy == TrafficPolicy::Cluster && !service.has_affinity)
-        .filter_map(|(_, endpoints)| *endpoints)
-        .any(|all| all.usable_nodes(IpFamily::of(vip.address)).nth(1).is_some())
 }
 
 /// A shared vip is visible to each source that one of its Services allows.

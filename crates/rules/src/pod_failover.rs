@@ -9,8 +9,9 @@ mod ports;
 mod probes;
 mod suspect;
 mod trust;
+mod worth_pings;
 
-pub(crate) use self::candidates::has_pod_failover;
 pub use self::chosen_pods::ChosenPods;
 pub use self::dead_nodes::DeadNodes;
 pub use self::observed_pods::ObservedPods;
+pub use self::ports::PodRules;

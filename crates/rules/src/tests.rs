@@ -1,14 +1,15 @@
 mod pod_failover;
+mod reduced;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{LocalView, Memory, Snapshot, Step, step};
+use ironlb_announce::{LocalView, Memory, Objects, Snapshot, Step, step};
 use ironlb_model::{
     AddressRange, Announcement, Asn, BgpConf, BgpPeer, BlockedPath, InterfaceName, IpFamily, LocalBgpConfig, Neighbor,
-    NodeName, Peering, Pool, Port, Prefix, Rejected, RoutingNumbers, Rules, Service, ServiceId, Timestamp,
-    TrafficPolicy, Transport,
+    NodeName, Peering, Pool, Port, Prefix, Reducer, Rejected, RoutingNumbers, Rules, Service, ServiceId, ServiceMap,
+    Timestamp, TrafficPolicy, Transport,
 };
 use ironlb_sim::site::{
     edit_eip, edit_node, edit_service, eip, interface, interfaces, ip, node_address, node_name, put_endpoints,
@@ -18,12 +19,20 @@ use ironlb_sim::site::{
 use super::*;
 
 /// What node 0 knows. All nodes forward.
-pub(crate) struct Node0 {
-    pub(crate) site: Snapshot,
+struct Node0 {
+    site: Snapshot,
     view: LocalView,
     is_current: bool,
     proxy: ProxyMode,
     probes: NodeProbes,
+}
+
+/// What the rules get of a site.
+#[derive(PartialEq)]
+struct Decided {
+    snapshot: Arc<Snapshot>,
+    placements: ServiceMap<Placement>,
+    step: Step,
 }
 
 impl Node0 {
@@ -44,7 +53,7 @@ impl Node0 {
         Self { site, view, is_current: true, proxy: ProxyMode::Netfilter, probes: NodeProbes::default() }
     }
 
-    pub(crate) fn bgp(nodes: u32) -> Self {
+    fn bgp(nodes: u32) -> Self {
         let mut this = Self::layer2(nodes);
         this.view.owners.clear();
         edit_eip(&mut this.site, |eip| eip.announcement = Announcement::Bgp);
@@ -60,7 +69,7 @@ impl Node0 {
         this
     }
 
-    pub(crate) fn report(&mut self, node: u32) -> &mut ironlb_model::SpeakerSummary {
+    fn report(&mut self, node: u32) -> &mut ironlb_model::SpeakerSummary {
         Arc::make_mut(self.site.speakers.get_mut(&node_name(node)).unwrap())
     }
 
@@ -69,19 +78,28 @@ impl Node0 {
         put_endpoints(&mut self.site, "s0", pods);
     }
 
-    pub(crate) fn step(&self) -> Step {
+    fn step(&self) -> Step {
         step(&self.site, &self.view, &mut Memory::default(), Timestamp::ZERO)
     }
 
-    pub(crate) fn plan(&self) -> RulePlan {
-        self.inputs(&self.step()).plan()
+    fn decide(&self) -> Decided {
+        Decided {
+            snapshot: Objects::new(&self.site, &self.view.node, &mut Reducer::default()).reduced,
+            placements: Reducer::default().update(&self.site.services, &self.site.endpoints, Placement::of),
+            step: self.step(),
+        }
     }
 
-    fn inputs<'a>(&'a self, step: &'a Step) -> RuleInputs<'a> {
-        let Self { site: ref snapshot, ref view, is_current, proxy, ref probes } = *self;
+    fn plan(&self) -> RulePlan {
+        self.inputs(&self.decide()).plan()
+    }
+
+    fn inputs<'a>(&'a self, Decided { snapshot, placements, step }: &'a Decided) -> RuleInputs<'a> {
+        let Self { ref view, is_current, proxy, ref probes, .. } = *self;
         let interfaces = &view.interfaces;
         RuleInputs {
             snapshot,
+            placements,
             is_current,
             last_contact: None,
             proxy_changed_at: None,
@@ -135,7 +153,7 @@ fn a_bgp_ring_has_the_nodes_of_the_subnet_that_forward() {
 #[test]
 fn draining_can_be_turned_off_alone() {
     let node = Node0::bgp(3);
-    let plan = RuleInputs { draining: ConnectionDraining::Never, ..node.inputs(&node.step()) }.plan();
+    let plan = RuleInputs { draining: ConnectionDraining::Never, ..node.inputs(&node.decide()) }.plan();
     assert_eq!(plan.rules[&IpFamily::V4], Rules { hops: None, ..node.rules() });
     assert_eq!(plan.probed, BTreeSet::new());
 }
@@ -212,7 +230,7 @@ fn each_eip_with_a_tcp_port_is_probed_on_several_ports_and_namespaces_take_turns
         Service { id: ServiceId::new("a-tenant", "many"), ports, ..service("many", &[vip(1)]) },
     );
     let mut checks = PathChecks::default();
-    checks.update(&node.inputs(&node.step()), &[(node_name(1), Timestamp::ZERO)].into());
+    checks.update(&node.inputs(&node.decide()), &[(node_name(1), Timestamp::ZERO)].into());
     let probes = (0..4).flat_map(|_| checks.next_round(Timestamp::ZERO));
     let targets: BTreeSet<_> = probes.map(|probe| (probe.target.ip(), probe.target.port())).collect();
     assert_eq!(targets, [(vip(0), 22), (vip(0), 80), (vip(1), 1), (vip(1), 2), (ip("172.30.0.1"), 53)].into());

@@ -66,6 +66,7 @@ mod tests {
             loopback: false,
             no_arp,
             bridge: false,
+            veth: false,
         };
         let vip = IpAddr::from([192, 0, 2, 7]);
         let eth0 = interface("eth0", false, "192.0.2.1/24");

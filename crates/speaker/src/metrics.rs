@@ -124,16 +124,24 @@ static WORKER: &[Metric<OfWorker>] = &[
     ),
 ];
 
-static RULES: &[Metric<Packets>] = &[Metric::counter(
-    "ironlb_speaker_forwarded_packets_total",
-    &["direction"],
-    "Number of packets forwarded for connection draining: `sent` to another node for unknown connections, or \
+static RULES: &[Metric<(u64, Packets)>] = &[
+    Metric::counter(
+        "ironlb_speaker_rule_plans_total",
+        &[],
+        "Number of times that the speaker has computed all its nftables rules.",
+        |(plans, _), series| series.add(&[], *plans),
+    ),
+    Metric::counter(
+        "ironlb_speaker_forwarded_packets_total",
+        &["direction"],
+        "Number of packets forwarded for connection draining: `sent` to another node for unknown connections, or \
      `received` from other nodes for this node's connections.",
-    |packets, series| {
-        series.add(&[&"sent"], packets.sent);
-        series.add(&[&"received"], packets.received);
-    },
-)];
+        |(_, packets), series| {
+            series.add(&[&"sent"], packets.sent);
+            series.add(&[&"received"], packets.received);
+        },
+    ),
+];
 
 type Interfaces = BTreeMap<InterfaceName, InterfaceMetrics>;
 
@@ -269,8 +277,8 @@ impl SpeakerMetrics {
         let sessions = bgp.metrics(node.clone());
         metrics.add(BGP_METRICS, move || sessions(locked(&worker).peers.clone()));
 
-        let packets = rules.packets.clone();
-        metrics.add(RULES, move || *packets.borrow());
+        let (plans, packets) = (rules.plans.clone(), rules.packets.clone());
+        metrics.add(RULES, move || (*plans.borrow(), *packets.borrow()));
 
         let for_interfaces = Arc::clone(layer2);
         metrics.add(INTERFACES, move || for_interfaces.metrics());

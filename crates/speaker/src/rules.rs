@@ -17,11 +17,13 @@ use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
 use ironlb_model::{
-    BlockedPath, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Outage, RoutingNumbers, Timestamp, WallTime,
+    BlockedPath, EndpointsMap, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Outage, Reducer, RoutingNumbers,
+    ServiceMap, Timestamp, WallTime,
 };
 use ironlb_nftables::Feature;
 use ironlb_rules::{
-    ChosenPods, ConnectionDraining, DeadNodes, NodeProbes, ObservedPods, ProxyMode, RuleInputs, RulePlan,
+    ChosenPods, ConnectionDraining, DeadNodes, NodeProbes, ObservedPods, Placement, PodRules, ProxyMode, RuleInputs,
+    RulePlan,
 };
 use ironlb_telemetry::fields;
 use tokio::sync::{oneshot, watch};
@@ -90,8 +92,12 @@ pub(crate) struct RulesStatus {
 pub(crate) struct NodeRules {
     /// `None` while this speaker does not announce.
     pub(crate) decision: watch::Sender<Option<Arc<Decision>>>,
+    /// The newest pods. Most of their changes cause no decision.
+    pub(crate) pods: watch::Sender<EndpointsMap>,
     pub(crate) status: watch::Receiver<RulesStatus>,
     pub(crate) packets: watch::Receiver<Packets>,
+    /// How often all rules were computed.
+    pub(crate) plans: watch::Receiver<u64>,
 }
 
 impl NodeRules {
@@ -105,6 +111,8 @@ impl NodeRules {
     ) -> std::io::Result<Self> {
         let is_enabled = settings.is_enabled;
         let (decision, decisions) = watch::channel(None);
+        let (pods, pods_receiver) = watch::channel(EndpointsMap::default());
+        let (plans_sender, plans) = watch::channel(0);
         let (status_sender, status) =
             watch::channel(RulesStatus { is_pending: is_enabled, is_enabled, ..RulesStatus::default() });
         let (packets_sender, packets) = watch::channel(Packets::default());
@@ -114,7 +122,14 @@ impl NodeRules {
             let (running, ended) = oneshot::channel::<()>();
             std::thread::Builder::new().name("nftables".to_owned()).spawn(move || {
                 let routing = Routing::new(state.as_ref());
-                let channels = Channels { decisions, interfaces, status: status_sender, packets: packets_sender };
+                let channels = Channels {
+                    decisions,
+                    pods: pods_receiver,
+                    interfaces,
+                    status: status_sender,
+                    packets: packets_sender,
+                    plans: plans_sender,
+                };
                 runtime.block_on(async { RulesLoop::new(settings, id, channels, routing).await.run().await });
                 drop(running);
             })?;
@@ -123,7 +138,7 @@ impl NodeRules {
                 "nftables rules"
             });
         }
-        Ok(Self { decision, status, packets })
+        Ok(Self { decision, pods, status, packets, plans })
     }
 
     /// Completes when the loop has removed its routes. It does so after this value was dropped.
@@ -139,16 +154,25 @@ impl NodeRules {
 /// The loop's ends of the channels.
 struct Channels {
     decisions: watch::Receiver<Option<Arc<Decision>>>,
+    pods: watch::Receiver<EndpointsMap>,
     interfaces: watch::Receiver<Arc<Interfaces>>,
     status: watch::Sender<RulesStatus>,
     packets: watch::Sender<Packets>,
+    plans: watch::Sender<u64>,
+}
+
+/// What the loaded rules follow from. Each other input, and each timer, loads the rules by itself.
+struct Loaded {
+    decision: Arc<Decision>,
+    placements: ServiceMap<Placement>,
+    pod_rules: PodRules,
 }
 
 struct RulesLoop {
     settings: RuleSettings,
     channels: Channels,
-    /// What the loaded rules follow from. Each other input loads the rules by itself.
-    loaded_for: Option<(Arc<Decision>, Arc<Interfaces>)>,
+    loaded: Option<Loaded>,
+    placements: Reducer<Placement>,
     proxy: watch::Receiver<ProxySettings>,
     /// See [`kube_proxy::follow_last_change`].
     proxy_change: watch::Receiver<Option<Duration>>,
@@ -182,7 +206,8 @@ impl RulesLoop {
         Self {
             settings,
             channels,
-            loaded_for: None,
+            loaded: None,
+            placements: Reducer::default(),
             proxy,
             proxy_change,
             tables: Tables::new(id),
@@ -212,6 +237,7 @@ impl RulesLoop {
                     Ok(()) => self.on_decision().await,
                     Err(_) => return self.routing.exit().await,
                 },
+                Ok(()) = self.channels.pods.changed() => self.load_if_changed().await,
                 Ok(()) = self.proxy.changed() => self.load_rules().await,
                 Ok(()) = self.proxy_change.changed() => self.load_rules().await,
                 () = clock::sleep_until(self.remove_at) => self.on_removal_due(),
@@ -233,18 +259,11 @@ impl RulesLoop {
     }
 
     async fn on_decision(&mut self) {
-        let decision = self.channels.decisions.borrow().clone();
-        let loaded_for = self.loaded_for.take();
-        if let Some(decision) = decision {
+        if self.channels.decisions.borrow().is_some() {
             self.remove_at = None;
-            let interfaces = Arc::clone(&self.channels.interfaces.borrow());
-            let is_loaded = loaded_for.is_some_and(|(old, known)| known == interfaces && !decision.changes_rules(&old));
-            if is_loaded && !self.dead_nodes.follows_pods() && !self.chosen_pods.follows_pods() {
-                self.loaded_for = Some((decision, interfaces));
-            } else {
-                self.load_rules().await;
-            }
+            self.load_if_changed().await;
         } else {
+            self.loaded = None;
             self.remove_at = Some(clock::now() + KEPT_FOR);
             self.routing.stand_by();
             self.dead_nodes = DeadNodes::default();
@@ -353,14 +372,21 @@ impl RulesLoop {
         }
     }
 
-    /// Does nothing while this speaker does not announce.
     async fn load_rules(&mut self) {
+        self.loaded = None;
+        self.load_if_changed().await;
+    }
+
+    /// Does nothing while this speaker does not announce.
+    async fn load_if_changed(&mut self) {
         let Some(decision) = self.channels.decisions.borrow().clone() else { return };
-        let interfaces = Arc::clone(&self.channels.interfaces.borrow());
+        let pods = self.channels.pods.borrow_and_update().clone();
+        let placements = self.placements.update(&decision.snapshot.services, &pods, Placement::of);
         let proxy = *self.proxy.borrow();
         let proxy_change = *self.proxy_change.borrow();
         let inputs = RuleInputs {
             snapshot: &decision.snapshot,
+            placements: &placements,
             is_current: decision.is_current,
             last_contact: decision.last_contact,
             proxy_changed_at: proxy_change.map(|at| Timestamp::ZERO + at.saturating_sub(clock::boot_time())),
@@ -368,7 +394,7 @@ impl RulesLoop {
             report: &decision.report.shared,
             heard: &decision.heard,
             lost: &decision.lost,
-            interfaces: &interfaces,
+            interfaces: &decision.interfaces,
             proxy: proxy.mode,
             masquerade_mark: proxy.masquerade_mark.filter(|_| self.settings.pod_failover),
             probes: &self.node_probes,
@@ -376,14 +402,27 @@ impl RulesLoop {
             draining: self.settings.draining,
         };
 
-        self.paths.checks.update(&inputs, &decision.move_requests);
-        self.status.blocked_paths = self.paths.checks.blocked();
+        let loaded = self.loaded.take().filter(|loaded| loaded.decision == decision && loaded.placements == placements);
+        if loaded.is_some() {
+            self.dead_nodes.update_pods(&inputs, &pods, clock::now());
+        } else {
+            self.dead_nodes.update(&inputs, &pods, clock::now());
+        }
+        let mut pod_rules = PodRules::new(&inputs, &pods, &self.dead_nodes);
+        self.chosen_pods.add_removed(&inputs, &pods, &mut pod_rules, clock::now());
 
-        self.dead_nodes.update(&inputs, clock::now());
-        let mut plan = inputs.plan();
-        plan.add_pod_failover(&inputs, &self.dead_nodes);
+        if loaded.is_none_or(|loaded| loaded.pod_rules != pod_rules) {
+            self.paths.checks.update(&inputs, &decision.move_requests);
+            self.status.blocked_paths = self.paths.checks.blocked();
+            self.load_plan(inputs.plan(), &pod_rules, proxy).await;
+        }
+        self.loaded = Some(Loaded { decision, placements, pod_rules });
+    }
+
+    async fn load_plan(&mut self, mut plan: RulePlan, pod_rules: &PodRules, proxy: ProxySettings) {
+        self.channels.plans.send_modify(|count| *count += 1);
+        pod_rules.add_to(&mut plan.rules);
         self.observed_pods.spare_others(&mut plan.rules, clock::now());
-        self.chosen_pods.add_removed(&inputs, &mut plan.rules, clock::now());
         self.routing.load(&plan).await;
         self.tables.load(&mut plan.rules);
         let loaded = plan.rules.iter().filter(|(family, _)| self.tables.has(**family, Feature::Pods));
@@ -394,7 +433,9 @@ impl RulesLoop {
 
         self.record_loaded_rules(&plan, proxy);
         self.nodes_to_probe = plan.probed;
-        self.loaded_for = Some((decision, interfaces));
+
+        let in_effect = pod_rules.avoided.iter().filter(|(family, _)| self.tables.has(**family, Feature::Pods));
+        self.status.set_avoided(in_effect.flat_map(|(_, nodes)| nodes.clone()).collect());
     }
 
     fn record_loaded_rules(&mut self, plan: &RulePlan, proxy: ProxySettings) {
@@ -417,9 +458,6 @@ impl RulesLoop {
         self.status.forwards = if forwards { self.families_with(Feature::Forward, plan) } else { BTreeSet::new() };
         self.status.rejects = self.families_with(Feature::Reject, plan);
         self.status.set_missing(missing);
-
-        let in_effect = plan.avoided.iter().filter(|(family, _)| self.tables.has(**family, Feature::Pods));
-        self.status.set_avoided(in_effect.flat_map(|(_, nodes)| nodes.clone()).collect());
     }
 
     /// Includes a family without vips, so that its first vip changes no report.

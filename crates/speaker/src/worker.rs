@@ -4,15 +4,14 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ironlb_announce::{BadReturnPath, KernelPaths, Snapshot};
+use ironlb_announce::{BadReturnPath, KernelPaths, Objects, Snapshot};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
-use ironlb_k8s::{SpeakerLease, Stores};
+use ironlb_k8s::{SpeakerLease, Stores, send_if_changed};
 use ironlb_layer2::Layer2;
 use ironlb_machine::{Decision, Input, LocalFacts, pause_after};
-use ironlb_model::{NodeName, Settings, Timestamp, WallTime};
-use ironlb_rules::changes_decision;
+use ironlb_model::{Endpoints, NodeName, Reducer, Settings, Timestamp, WallTime};
 use ironlb_telemetry::{Pings, fields};
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
@@ -64,8 +63,9 @@ struct Worker {
     started: WallTime,
     routes: Routes,
     aggregates: Aggregates,
-    /// The last snapshot that the machine has got.
+    /// The newest snapshot, with all pods.
     snapshot: Option<Arc<Snapshot>>,
+    reducer: Reducer<Endpoints>,
     /// `None` while this speaker does not announce.
     decision: Option<Arc<Decision>>,
     /// Set while the kernel of this node answers for vips, with the time of its discovery.
@@ -86,6 +86,7 @@ pub(crate) async fn run(context: Context) {
         routes: Routes::default(),
         aggregates: Aggregates::default(),
         snapshot: None,
+        reducer: Reducer::default(),
         decision: None,
         kernel_answers: None,
         return_path: None,
@@ -165,7 +166,10 @@ impl Worker {
 
         // A send fails if the loop has ended, and `run` learns that from the jobs.
         if let Some(snapshot) = snapshot {
-            let input = if is_listed { Input::Snapshot(snapshot) } else { Input::KeptSnapshot(snapshot) };
+            // The rules get the pods first, so that no decision finds older ones there.
+            send_if_changed(&self.context.rules.pods, snapshot.endpoints.clone());
+            let objects = Objects::new(&snapshot, &self.context.node, &mut self.reducer);
+            let input = if is_listed { Input::Snapshot(objects) } else { Input::KeptSnapshot(objects) };
             let _ = self.context.to_machine.send(input).await;
         }
         let _ = self.context.to_machine.send(Input::Facts(facts)).await;
@@ -212,22 +216,8 @@ impl Worker {
         }
     }
 
-    /// The decision with the newest snapshot, unless that needs a decision of its own.
-    fn with_newest_pods(&self, decision: Arc<Decision>) -> Arc<Decision> {
-        match &self.snapshot {
-            Some(newest)
-                if !Arc::ptr_eq(newest, &decision.snapshot)
-                    && !changes_decision(&decision.snapshot, newest, &self.context.node) =>
-            {
-                Arc::new(Decision { snapshot: Arc::clone(newest), ..Decision::clone(&decision) })
-            }
-            _ => decision,
-        }
-    }
-
     /// Applies a decision, except for its answers in Layer 2. Each slow step is skipped if its inputs are the same.
     fn apply(&mut self, decision: Arc<Decision>) {
-        let decision = self.with_newest_pods(decision);
         let Context { node, stores, kept, bgp, kube_proxy, rules, .. } = &mut self.context;
         if self.decision.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &decision)) {
             rules.decision.send_replace(Some(Arc::clone(&decision)));
@@ -418,11 +408,10 @@ impl Worker {
 
         // Until the watches have a snapshot, the file is better than anything that this speaker knows.
         let uses_kept_snapshot = decision.report.staleness.is_some_and(|staleness| staleness.until.is_none());
-        if !uses_kept_snapshot {
+        if !uses_kept_snapshot && let Some(snapshot) = &self.snapshot {
             let stores = &self.context.stores;
-            let snapshot = KeptSnapshot::of(&decision.snapshot, decision.last_contact, |name, key| {
-                stores.password(name, key).ok()
-            });
+            let snapshot =
+                KeptSnapshot::of(snapshot, decision.last_contact, |name, key| stores.password(name, key).ok());
             files.push((Target::Snapshot, Content::Snapshot(Arc::new(snapshot))));
         }
         files

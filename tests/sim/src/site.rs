@@ -125,6 +125,7 @@ pub fn interface(name: &str, prefixes: &[&str]) -> Interface {
         no_arp: false,
         secondary: Vec::new(),
         bridge: false,
+        veth: false,
     }
 }
 

@@ -17,7 +17,7 @@ use crate::reporter::reports_for;
 use crate::vips::Vip;
 use crate::{LocalView, Memory, Snapshot, WithholdCause};
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VipRoute {
     pub eip: Arc<Eip>,
     /// The Service that got the vip first.

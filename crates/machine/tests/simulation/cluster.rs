@@ -11,10 +11,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, Snapshot};
+use ironlb_announce::{Boot, ExcludeLabel, Objects, Snapshot};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Pace, Speaker};
 use ironlb_membership::{Config, Hello, Keys, Notice, RemarkKind, Timing};
-use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, SpeakerReport, SplitMix64, Timestamp};
+use ironlb_model::{
+    Endpoints, EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Reducer, SpeakerReport, SplitMix64,
+    Timestamp,
+};
 use ironlb_rules::{ConnectionDraining, PathChecks};
 
 pub(crate) use self::faults::Fault;
@@ -123,6 +126,8 @@ pub(crate) struct Process {
     decision: Option<Arc<Decision>>,
     /// The decision that its nftables rules follow.
     rules: Option<Arc<Decision>>,
+    pods: EndpointsMap,
+    reducer: Reducer<Endpoints>,
     path_checks: PathChecks,
     facts: LocalFacts,
     /// Set while it waits for the lock. True if it asks for it.
@@ -531,7 +536,12 @@ impl Cluster {
             Message::Snapshot(snapshot) => {
                 process.has_snapshot = true;
                 let snapshot = self.as_seen(node, snapshot);
-                self.input(pid, Input::Snapshot(snapshot));
+                let objects = Objects::new(&snapshot, &site::node_name(node), &mut self.processes[pid].reducer);
+                self.processes[pid].pods = objects.pods.clone();
+                if self.processes[pid].decision.as_ref().is_some_and(|decision| decision.kept.is_some()) {
+                    self.node_mut(node).kept_snapshot = Some(snapshot);
+                }
+                self.input(pid, Input::Snapshot(objects));
             }
             Message::Facts => {
                 let stale_since = process.facts.stale_since.filter(|_| self.bug != Bug::NeverStale);
@@ -589,9 +599,10 @@ impl Cluster {
             Output::Defend(interface, vip) => self.tell(pid, 0, Message::Announcement(frames::lan_at(&interface), vip)),
             Output::Decided(decision) => {
                 if let Some((claims, keys)) = &decision.kept {
+                    let snapshot = decision.snapshot.with_endpoints(self.processes[pid].pods.clone());
                     let kept = (HandOver::clone(claims), keys.clone());
                     let node = self.node_mut(node);
-                    (node.kept, node.kept_snapshot) = (kept, Some(Arc::clone(&decision.snapshot)));
+                    (node.kept, node.kept_snapshot) = (kept, Some(Arc::new(snapshot)));
                 }
                 self.processes[pid].decision = Some(decision.into());
                 self.processes[pid].rules = self.processes[pid].decision.clone();
@@ -663,6 +674,8 @@ impl Cluster {
             answers: BTreeSet::new(),
             valid_until: [None; 2],
             decision: None,
+            pods: kept_snapshot.as_ref().map(|kept| kept.endpoints.clone()).unwrap_or_default(),
+            reducer: Reducer::default(),
             rules: None,
             path_checks: PathChecks::default(),
             facts: LocalFacts {
@@ -682,7 +695,8 @@ impl Cluster {
             snapshot_at: self.now,
             has_snapshot: kept_snapshot.is_some(),
         });
-        let kept = kept_snapshot.map(|kept| Message::Input(Input::KeptSnapshot(kept).into()));
+        let kept = kept_snapshot.map(|kept| Objects::new(&kept, &site::node_name(node), &mut Reducer::default()));
+        let kept = kept.map(|kept| Message::Input(Input::KeptSnapshot(kept).into()));
         let keys = Message::Keys(self.node(node).kept.1.clone());
         [Message::Interfaces, Message::Facts, keys]
             .into_iter()

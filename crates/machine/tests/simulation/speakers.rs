@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, MAX_OWNED, Snapshot};
+use ironlb_announce::{Boot, ExcludeLabel, MAX_OWNED, Objects, Snapshot};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
-use ironlb_model::{InterfaceName, MacAddr, Timestamp, TrafficPolicy};
+use ironlb_model::{InterfaceName, MacAddr, Reducer, Timestamp, TrafficPolicy};
 
 use crate::cluster::{key, with_first_key};
 use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
@@ -99,8 +99,13 @@ impl Lan {
     }
 
     fn show(&mut self, snapshot: &Snapshot) {
-        let snapshot = Arc::new(with_first_key(snapshot.clone()));
-        self.speakers.iter_mut().for_each(|s| s.handle_input(self.now, Input::Snapshot(Arc::clone(&snapshot))));
+        let snapshot = with_first_key(snapshot.clone());
+        for (speaker, n) in self.speakers.iter_mut().zip(0..) {
+            speaker.handle_input(
+                self.now,
+                Input::Snapshot(Objects::new(&snapshot, &node_name(n), &mut Reducer::default())),
+            );
+        }
     }
 
     /// Lets time pass, and calls `check` after each step.
@@ -380,7 +385,7 @@ fn a_report_lists_some_vips_and_counts_all() {
 fn the_kept_snapshot_counts_after_five_seconds_and_until_the_watches_have_one() {
     let mut lan = Lan::new(0, Timing::default(), &site(1, 0));
     lan.speakers.push(Speaker::new(0, Timing::default(), ExcludeLabel::LastResort, "", lan.now));
-    let kept = Input::KeptSnapshot(Arc::new(site(1, 1)));
+    let kept = Input::KeptSnapshot(Objects::new(&site(1, 1), &node_name(0), &mut Reducer::default()));
     let seen = |lan: &Lan| {
         let decision = lan.speakers[0].decision.as_ref()?;
         Some((decision.snapshot.services.len(), decision.report.staleness?.until.is_some()))

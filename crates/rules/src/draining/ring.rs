@@ -199,8 +199,9 @@ impl<'a> Rings<'a> {
 
     /// True if clients can reach a pod through this node, also one that terminates.
     fn serves(&self, node: &NodeName, vip: &Vip<'_>) -> bool {
-        let has_pod = |(service, endpoints): &Served<'_>| {
-            service.traffic_policy == TrafficPolicy::Cluster || endpoints.is_some_and(|all| all.any_on(node))
+        let has_pod = |(service, _): &Served<'_>| {
+            service.traffic_policy == TrafficPolicy::Cluster
+                || self.inputs.placements.get(&service.id).is_some_and(|placement| placement.has_local_pod_on(node))
         };
         if !vip.holders.is_served_without_endpoints && !vip.holders.served.iter().any(has_pod) {
             return false;

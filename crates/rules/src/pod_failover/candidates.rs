@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ironlb_announce::Vip;
-use ironlb_model::{Endpoints, IpFamily, NodeName, PodAddress, Port, Service, ServiceId, TrafficPolicy};
+use ironlb_model::{Endpoints, EndpointsMap, IpFamily, NodeName, PodAddress, Port, Service, ServiceId, TrafficPolicy};
 
 use crate::RuleInputs;
 
@@ -51,23 +51,19 @@ pub(super) fn pods_on<'a>(node: &NodeName, candidates: &[Candidate<'a>]) -> Pods
     by_service
 }
 
-/// True if this node could choose among these pods instead of kube-proxy.
-pub(crate) fn has_pod_failover(vip: IpAddr, service: &Service, endpoints: &Endpoints) -> bool {
-    Candidate::new(vip, service, endpoints).is_some()
-}
-
-pub(super) fn candidates<'a>(vips: &[Vip<'a>]) -> Vec<Candidate<'a>> {
+pub(super) fn candidates<'a>(vips: &[Vip<'a>], pods: &'a EndpointsMap) -> Vec<Candidate<'a>> {
     let mut candidates = Vec::new();
     for vip in vips {
         let served = vip.holders.served.iter();
-        candidates.extend(served.filter_map(|&(service, endpoints)| Candidate::new(vip.address, service, endpoints?)));
+        candidates
+            .extend(served.filter_map(|&(service, _)| Candidate::new(vip.address, service, pods.get(&service.id)?)));
     }
     candidates
 }
 
 impl<'a> Candidate<'a> {
     /// `None` if a rule of ironlb would skip a step of kube-proxy, or if the Service is too large.
-    fn new(vip: IpAddr, service: &'a Service, endpoints: &'a Endpoints) -> Option<Self> {
+    pub(super) fn new(vip: IpAddr, service: &'a Service, endpoints: &'a Endpoints) -> Option<Self> {
         let is_plain = service.traffic_policy == TrafficPolicy::Cluster
             && !service.has_affinity
             && service.source_ranges.is_none();

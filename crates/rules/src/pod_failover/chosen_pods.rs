@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Port, Rules, Timestamp, Transport};
+use ironlb_model::{EndpointsMap, Port, Timestamp, Transport};
 
 use super::candidates::candidates;
+use super::ports::PodRules;
 use super::trust::Trust;
 use crate::{MAX_ELEMENTS, RuleInputs};
 
@@ -28,12 +29,12 @@ pub struct ChosenPods {
 }
 
 impl ChosenPods {
-    /// Remembers the pods of these rules, and sets [`Rules::removed_pods`].
-    pub fn add_removed(&mut self, inputs: &RuleInputs<'_>, rules: &mut BTreeMap<IpFamily, Rules>, now: Timestamp) {
+    /// Remembers the pods of these rules, and sets [`PodRules::removed`].
+    pub fn add_removed(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap, rules: &mut PodRules, now: Timestamp) {
         if inputs.last_contact.is_none() {
             self.forget_at.retain(|_, at| *at.get_or_insert(now + REMEMBERED_FOR) > now);
         }
-        let ports = rules.values().flat_map(|rules| &rules.pod_failover).flat_map(|all| &all.ports);
+        let ports = rules.failover.values().flat_map(|all| &all.ports);
         for one in ports.filter(|one| one.port.transport == Transport::Udp) {
             for key in one.living.iter().map(|pod| (one.vip, one.port, *pod)) {
                 if self.forget_at.len() < MAX_REMEMBERED || self.forget_at.contains_key(&key) {
@@ -47,25 +48,15 @@ impl ChosenPods {
 
         // If kube-proxy knows more, any of these pods may be gone.
         let is_overruled = Trust::of(inputs, now) == Trust::NoNode;
-        let ready = if is_overruled { BTreeSet::new() } else { self.ready_pods(inputs) };
-        for key @ (vip, ..) in self.forget_at.keys().filter(|key| !ready.contains(key)) {
-            if let Some(rules) = rules.get_mut(&IpFamily::of(*vip)) {
-                rules.removed_pods.push(*key);
-            }
-        }
+        let ready = if is_overruled { BTreeSet::new() } else { self.ready_pods(inputs, pods) };
+        rules.removed = self.forget_at.keys().filter(|key| !ready.contains(key)).copied().collect();
     }
 
-    /// True if [`ChosenPods::add_removed`] needs each change of a pod.
-    #[must_use]
-    pub fn follows_pods(&self) -> bool {
-        !self.forget_at.is_empty()
-    }
-
-    /// The remembered pods that the snapshot lists as ready.
-    fn ready_pods(&self, inputs: &RuleInputs<'_>) -> BTreeSet<(IpAddr, Port, SocketAddr)> {
+    /// The remembered pods that are ready.
+    fn ready_pods(&self, inputs: &RuleInputs<'_>, pods: &EndpointsMap) -> BTreeSet<(IpAddr, Port, SocketAddr)> {
         let ports: BTreeSet<(IpAddr, Port)> = self.forget_at.keys().map(|(vip, port, _)| (*vip, *port)).collect();
         let mut ready = BTreeSet::new();
-        for one in candidates(&inputs.vips_with_rules()) {
+        for one in candidates(&inputs.vips_with_rules(), pods) {
             for port in one.service.ports.iter().filter(|port| ports.contains(&(one.vip, **port))) {
                 let targets = one.targets(*port).filter(|(_, pod)| pod.ready);
                 ready.extend(targets.map(|(target, _)| (one.vip, *port, target)));

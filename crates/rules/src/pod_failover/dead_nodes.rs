@@ -5,13 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{InterfaceName, MacAddr, NodeName, Outage, Timestamp};
+use ironlb_model::{EndpointsMap, InterfaceName, MacAddr, NodeName, Outage, Timestamp};
 
 use super::candidates::{Candidate, candidates};
 use super::pings::PingedNodes;
 use super::probes::ProbedNodes;
 use super::suspect::Suspect;
 use super::trust::{TRUSTED_FOR, Trust};
+use super::worth_pings::WorthPings;
 use crate::{ProxyMode, RuleInputs};
 
 /// The nodes without hellos whose pods matter to this node.
@@ -19,14 +20,21 @@ use crate::{ProxyMode, RuleInputs};
 pub struct DeadNodes {
     probed: ProbedNodes,
     pinged: PingedNodes,
+    worth_pings: WorthPings,
     /// The end of [`TRUSTED_FOR`], until it has passed.
     trusted_until: Option<Timestamp>,
     has_new_death: bool,
 }
 
 impl DeadNodes {
-    /// Takes a decision. Call it before each [`RulePlan::add_pod_failover`](crate::RulePlan::add_pod_failover).
-    pub fn update(&mut self, inputs: &RuleInputs<'_>, now: Timestamp) {
+    /// Takes a decision. Call it before each [`PodRules::new`](crate::PodRules::new).
+    pub fn update(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap, now: Timestamp) {
+        self.worth_pings = WorthPings::default();
+        self.update_pods(inputs, pods, now);
+    }
+
+    /// [`DeadNodes::update`] for the same `inputs` as the last time. At rest, it reads only the changed endpoints.
+    pub fn update_pods(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap, now: Timestamp) {
         self.has_new_death |= self.probed.set_lost(inputs.lost);
         let trust = Trust::of(inputs, now);
         self.trusted_until = inputs.last_contact.map(|at| at + TRUSTED_FOR).filter(|until| *until > now);
@@ -45,9 +53,12 @@ impl DeadNodes {
 
         // At rest, no node needs this pass over all Services.
         let vips = if probed.is_empty() && self.outages().is_empty() { Vec::new() } else { inputs.vips_with_traffic() };
-        let candidates = candidates(&vips);
+        let candidates = candidates(&vips, pods);
         self.probed.update(probed, &candidates, trust, now);
-        self.pinged.update(&pinged, inputs, &candidates, now);
+        if !pinged.is_empty() {
+            self.worth_pings.set_pods(inputs, pods);
+        }
+        self.pinged.update(&pinged, &self.worth_pings, inputs, &candidates, now);
     }
 
     fn suspects(&self) -> impl Iterator<Item = (&NodeName, &Suspect)> {
@@ -114,12 +125,6 @@ impl DeadNodes {
     #[must_use]
     pub fn outages(&self) -> BTreeMap<NodeName, Outage> {
         self.suspects().filter_map(|(node, suspect)| Some((node.clone(), suspect.outage()?))).collect()
-    }
-
-    /// True if [`DeadNodes::update`] needs each change of a pod.
-    #[must_use]
-    pub fn follows_pods(&self) -> bool {
-        self.suspects().any(|(_, suspect)| suspect.has_pods())
     }
 
     /// The nodes whose death this node would not notice, because they do not answer its pings.

@@ -1,4 +1,4 @@
-//! The detector for the other nodes without hellos: which of them get pings, and how many missing replies count.
+//! The detector for the other nodes without hellos: when they get pings, and how many missing replies count.
 //!
 //! Pings stand in for the hellos of a node that sends none to this one. They are weaker, because a firewall can drop
 //! them.
@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::WithholdCause;
-use ironlb_model::{IpFamily, Node, NodeName, Outage, Timestamp, Transport};
+use ironlb_model::{IpFamily, Node, NodeName, Outage, Timestamp};
 
-use super::candidates::{Candidate, candidates, pods_on};
+use super::candidates::{Candidate, pods_on};
 use super::suspect::{BETWEEN_SPEAKERS, MISSED, QUIET, RARER, Silence, Suspect, turns};
 use super::trust::Trust;
+use super::worth_pings::WorthPings;
 use crate::RuleInputs;
 
 /// The shortest time between two pings of a node that answers. Chosen: five nodes fit into [`AT_REST`].
@@ -27,9 +27,6 @@ const AT_REST: Duration = Duration::from_millis(50);
 /// The shortest time between any two pings of this speaker: 100 a second. At rest, a node gets no more than that from
 /// all speakers together.
 const EVER: Duration = Duration::from_millis(10);
-
-/// A Service with pods on more nodes causes no pings. Chosen: one node then has under 2 % of its connections.
-const MAX_NODES: usize = 50;
 
 /// Lost pings double the period at most this many times. Chosen: a ping every 4 s, and a verdict after 48 pings, in 5 s.
 const MAX_DOUBLINGS: u32 = 4;
@@ -179,15 +176,13 @@ impl PingedNodes {
     pub(super) fn update(
         &mut self,
         nodes: &[&Node],
+        worth_pings: &WorthPings,
         inputs: &RuleInputs<'_>,
         candidates: &[Candidate<'_>],
         now: Timestamp,
     ) {
         let mut before = std::mem::take(&mut self.nodes);
-        if nodes.is_empty() {
-            return;
-        }
-        let (worth_pings, period) = (inputs.nodes_worth_pings(), inputs.ping_period());
+        let period = inputs.ping_period();
         // Hellos may still arrive. And a first ping needs ARP or NDP, so speakers and nodes take turns.
         let earlier = inputs.pinging_speakers().filter(|other| **other < inputs.report.node).count();
         let mut first_at = now + QUIET + turns(earlier);
@@ -250,30 +245,6 @@ impl PingedNodes {
 }
 
 impl RuleInputs<'_> {
-    /// The nodes with a usable pod of a Service for which this node could choose another pod.
-    fn nodes_worth_pings(&self) -> BTreeSet<&NodeName> {
-        let mut vips = self.vips_with_rules();
-        vips.retain(|vip| self.may_announce(vip.address));
-
-        let mut all = BTreeSet::new();
-        for one in candidates(&vips) {
-            let has_ports = one.service.ports.iter().any(|port| port.transport != Transport::Sctp);
-            if has_ports && (2..=MAX_NODES).contains(&one.usable_nodes().count()) {
-                all.extend(one.usable_nodes());
-            }
-        }
-        all
-    }
-
-    /// Includes the vips that this node may get by a failover, because it needs earlier replies then.
-    fn may_announce(&self, vip: IpAddr) -> bool {
-        use WithholdCause::{ElectedElsewhere, OwnedElsewhere, OwnerCutOff};
-        let decided = &self.step.announcements;
-        let cause = decided.withheld.get(&vip);
-        decided.bgp.vips.contains_key(&vip)
-            || matches!(cause, None | Some(OwnedElsewhere { .. } | OwnerCutOff { .. } | ElectedElsewhere { .. }))
-    }
-
     /// An InternalIP in a family that both nodes have. Tenants write EndpointSlices, so no address comes from these.
     fn ping_address(&self, node: &Node) -> Option<IpAddr> {
         let own = self.snapshot.nodes.get(&self.report.node)?;

@@ -2,25 +2,36 @@
 //! (`docs/design/pod-failover.md`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use ironlb_announce::Snapshot;
-use ironlb_model::{FailoverPort, IpFamily, NamespaceName, PodFailover, Port, Service, Transport};
+use ironlb_model::{
+    EndpointsMap, FailoverPort, IpFamily, NamespaceName, NodeName, Outage, PodFailover, Port, Rules, Service, Transport,
+};
 
 use super::candidates::{Candidate, candidates};
 use super::dead_nodes::{DeadNodes, ServiceOutages};
-use crate::{MAX_ELEMENTS, RuleInputs, RulePlan};
+use crate::{MAX_ELEMENTS, RuleInputs};
 
-impl RulePlan {
-    /// Adds the rules that avoid the pods of these nodes.
-    pub fn add_pod_failover(&mut self, inputs: &RuleInputs<'_>, dead: &DeadNodes) {
-        let outages = dead.outages();
-        let Some(masquerade_mark) = inputs.masquerade_mark else { return };
-        if outages.is_empty() {
-            return;
-        }
+/// The rules of pod failover. They are empty while no node has been dead.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct PodRules {
+    /// See [`Rules::pod_failover`].
+    pub failover: BTreeMap<IpFamily, PodFailover>,
+    /// See [`Rules::removed_pods`].
+    pub removed: Vec<(IpAddr, Port, SocketAddr)>,
+    /// For each family: the nodes whose pods get no new connections.
+    pub avoided: BTreeMap<IpFamily, BTreeMap<NodeName, Outage>>,
+}
 
-        let mut affected = candidates(&inputs.vips_with_traffic());
+impl PodRules {
+    /// The rules that avoid the pods of these nodes. Without an outage, this reads no Service.
+    #[must_use]
+    pub fn new(inputs: &RuleInputs<'_>, pods: &EndpointsMap, dead: &DeadNodes) -> Self {
+        let (mut rules, outages) = (Self::default(), dead.outages());
+        let Some(masquerade_mark) = inputs.masquerade_mark.filter(|_| !outages.is_empty()) else { return rules };
+
+        let mut affected = candidates(&inputs.vips_with_traffic(), pods);
         affected.retain(|one| {
             let ServiceOutages { dead, avoided } = dead.outages_for(one);
             !dead.is_empty() || !avoided.is_empty()
@@ -28,8 +39,8 @@ impl RulePlan {
         let contested = contested_ports(inputs.snapshot);
         let of_dead_owners = inputs.step.owners.all().filter(|(_, owner)| outages.contains_key(*owner));
         let moved: BTreeSet<IpAddr> = of_dead_owners.map(|(vip, _)| vip).collect();
-        for (family, rules) in &mut self.rules {
-            let of_family = affected.iter().copied().filter(|one| IpFamily::of(one.vip) == *family);
+        for family in IpFamily::ALL {
+            let of_family = affected.iter().copied().filter(|one| IpFamily::of(one.vip) == family);
 
             let mut ports = Vec::new();
             for one in within_limit(of_family.collect()) {
@@ -38,11 +49,23 @@ impl RulePlan {
                 of_service.retain(|port| !contested.contains(&(port.vip, port.port)));
                 if of_service.iter().any(|port| !port.living.is_empty()) {
                     let avoided = outages.avoided.into_iter().map(|(node, outage)| (node.clone(), outage));
-                    self.avoided.entry(*family).or_default().extend(avoided);
+                    rules.avoided.entry(family).or_default().extend(avoided);
                 }
                 ports.append(&mut of_service);
             }
-            rules.pod_failover = (!ports.is_empty()).then_some(PodFailover { masquerade_mark, ports });
+            if !ports.is_empty() {
+                rules.failover.insert(family, PodFailover { masquerade_mark, ports });
+            }
+        }
+        rules
+    }
+
+    /// Completes the rules of [`RuleInputs::plan`].
+    pub fn add_to(&self, rules: &mut BTreeMap<IpFamily, Rules>) {
+        for (family, rules) in rules {
+            rules.pod_failover = self.failover.get(family).cloned();
+            rules.removed_pods =
+                self.removed.iter().filter(|(vip, ..)| IpFamily::of(*vip) == *family).copied().collect();
         }
     }
 }

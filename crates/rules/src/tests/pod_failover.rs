@@ -92,16 +92,17 @@ impl Failure {
 
     /// Decides, and returns the ports of the rules.
     fn ports(&mut self) -> Vec<FailoverPort> {
-        let step = self.node.step();
+        let (decided, pods) = (self.node.decide(), &self.node.site.endpoints);
         let Self { ref heard, ref lost, last_contact, proxy_changed_at, masquerade_mark, .. } = *self;
-        let inputs = self.node.inputs(&step);
+        let inputs = self.node.inputs(&decided);
         let inputs = RuleInputs { heard, lost, last_contact, proxy_changed_at, masquerade_mark, ..inputs };
-        self.dead.update(&inputs, self.now);
+        self.dead.update(&inputs, pods, self.now);
+        let mut pod_rules = PodRules::new(&inputs, pods, &self.dead);
+        self.chosen.add_removed(&inputs, pods, &mut pod_rules, self.now);
         let mut plan = inputs.plan();
-        plan.add_pod_failover(&inputs, &self.dead);
-        self.chosen.add_removed(&inputs, &mut plan.rules, self.now);
+        pod_rules.add_to(&mut plan.rules);
         self.removed = plan.rules.values().flat_map(|rules| &rules.removed_pods).map(|(.., pod)| *pod).collect();
-        self.avoided = plan.avoided.remove(&IpFamily::V4).unwrap_or_default();
+        self.avoided = pod_rules.avoided.remove(&IpFamily::V4).unwrap_or_default();
         plan.rules.remove(&IpFamily::V4).and_then(|rules| rules.pod_failover).map(|all| all.ports).unwrap_or_default()
     }
 

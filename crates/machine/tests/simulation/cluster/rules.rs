@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use ironlb_machine::{Decision, LocalFacts};
-use ironlb_model::{Hop, IpFamily, ProbeTag};
-use ironlb_rules::{NodeProbes, ProxyMode, RuleInputs};
+use ironlb_model::{Hop, IpFamily, ProbeTag, Reducer};
+use ironlb_rules::{NodeProbes, Placement, ProxyMode, RuleInputs};
 
 use super::frames::address;
 use super::{CLUSTER, Cluster, FRONT, Message, Pid};
@@ -94,6 +94,7 @@ impl Cluster {
                 proxy_changed_at: None,
                 masquerade_mark: None,
                 snapshot,
+                placements: &Reducer::default().update(&snapshot.services, &self.processes[pid].pods, Placement::of),
                 is_current,
                 step,
                 report,

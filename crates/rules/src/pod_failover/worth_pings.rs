@@ -1,0 +1,65 @@
+//! Which nodes are worth pings: those with a usable pod of a Service for which this node could choose another pod.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ironlb_announce::{Announcements, WithholdCause};
+use ironlb_model::{Endpoints, EndpointsMap, NodeName, Replaced, ServiceId, Transport};
+
+use super::candidates::Candidate;
+use crate::RuleInputs;
+
+/// A Service with pods on more nodes causes no pings. Chosen: one node then has under 2 % of its connections.
+const MAX_NODES: usize = 50;
+
+/// Valid for one value of [`RuleInputs`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct WorthPings {
+    pods: EndpointsMap,
+    /// For how many vips each node counts. So a change of a pod reads no other Service.
+    counts: BTreeMap<NodeName, isize>,
+}
+
+impl WorthPings {
+    pub(super) fn contains(&self, node: &NodeName) -> bool {
+        self.counts.contains_key(node)
+    }
+
+    pub(super) fn set_pods(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap) {
+        let before = std::mem::replace(&mut self.pods, pods.clone());
+        if let Some(replaced) = pods.replaced_since(&before) {
+            for Replaced { id, old, new } in replaced {
+                self.count(inputs, id, old, -1);
+                self.count(inputs, id, new, 1);
+            }
+            self.counts.retain(|_, count| *count > 0);
+        } else {
+            self.counts.clear();
+            pods.iter().for_each(|(id, endpoints)| self.count(inputs, id, endpoints, 1));
+        }
+    }
+
+    fn count(&mut self, inputs: &RuleInputs<'_>, id: &ServiceId, endpoints: &Endpoints, change: isize) {
+        let Some(service) = inputs.snapshot.services.get(id) else { return };
+        if service.ports.iter().all(|port| port.transport == Transport::Sctp) {
+            return;
+        }
+        let vips = service.vips(&inputs.snapshot.settings).filter(|vip| may_announce(*vip, &inputs.step.announcements));
+        for one in vips.filter_map(|vip| Candidate::new(vip, service, endpoints)) {
+            if (2..=MAX_NODES).contains(&one.usable_nodes().count()) {
+                one.usable_nodes().for_each(|node| *self.counts.entry(node.clone()).or_default() += change);
+            }
+        }
+    }
+}
+
+/// True also for the vips that this node may get by a failover, because it needs earlier replies then.
+fn may_announce(vip: IpAddr, decided: &Announcements) -> bool {
+    use WithholdCause::{ElectedElsewhere, OwnedElsewhere, OwnerCutOff};
+    decided.bgp.vips.contains_key(&vip)
+        || decided.layer2.contains_key(&vip)
+        || matches!(
+            decided.withheld.get(&vip),
+            Some(OwnedElsewhere { .. } | OwnerCutOff { .. } | ElectedElsewhere { .. })
+        )
+}
