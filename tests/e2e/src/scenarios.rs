@@ -49,6 +49,7 @@ pub mod monitoring;
 pub mod new_address_used;
 pub mod no_eip_fits;
 pub mod objects_with_faults;
+pub mod ordinary_pods;
 pub mod other_load_balancer;
 pub mod owner_cut_off;
 pub mod permissions;
@@ -188,6 +189,7 @@ pub fn routers() -> SitePlan {
             bgp_announced::SCENARIO,
             layer2_and_bgp::SCENARIO,
             bgp_calm::SCENARIO,
+            ordinary_pods::SCENARIO,
             rollout::SCENARIO,
             commands::SCENARIO,
             connections::pod_failover::WITH_FORWARD_DROP,

@@ -136,7 +136,7 @@ impl<'a> Clients<'a> {
 }
 
 /// Creates the missing pods `web-NODE`. They serve for as long as the grace period of their deletion allows.
-async fn pod_on_every_node(ns: &TestNamespace<'_>) -> Result<()> {
+pub(super) async fn pod_on_every_node(ns: &TestNamespace<'_>) -> Result<()> {
     let nodes = ns.cluster().site.nodes();
     let container = json!({
         "name": "web", "image": manifests::BACKEND_IMAGE, "args": ["serve", "--grace=3600"],
