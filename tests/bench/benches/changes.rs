@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Each with its limit in milliseconds.
 const ROWS: [(Change, &str, f64); 3] = [
     (Change::InternalPod, "a pod of a ClusterIP Service", 1.0),
-    (Change::ReplacedPod, "a replaced pod", 2.0),
+    (Change::RolloutStep, "a step of a rollout", 2.0),
     (Change::MovedAddress, "a moved address", 80.0),
 ];
 

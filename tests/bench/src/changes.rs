@@ -19,6 +19,8 @@ pub enum Change {
     InternalPort,
     /// A pod of an announced Service is replaced by one on the same node.
     ReplacedPod,
+    /// That Service has pods on n1 and n2. A third one becomes ready on n3, or goes again.
+    RolloutStep,
     /// The only pod of a `Local` Service moves between n1 and n2, and so does its address.
     MovedAddress,
 }
@@ -46,13 +48,15 @@ impl Change {
         [10, 244, 77, number.saturating_add(1)]
     }
 
-    fn endpoints(self, number: u8) -> Value {
+    pub(crate) fn endpoints(self, number: u8) -> Value {
         let pod = |address: [u8; 4], node: u8| json!({"addresses": [std::net::Ipv4Addr::from(address)], "nodeName": format!("n{node}"), "conditions": {"ready": true}});
         let address = Self::pod_address(number);
-        if self == Self::ReplacedPod {
-            json!([pod(address, 1), pod([10, 244, 2, 2], 2), pod([10, 244, 3, 2], 3)])
-        } else {
-            json!([pod(address, 1 + number % 2)])
+        let [first, second] = [1, 2].map(|node| pod([10, 244, node, 2], node));
+        match self {
+            Self::ReplacedPod => json!([pod(address, 1), second, pod([10, 244, 3, 2], 3)]),
+            Self::RolloutStep if number.is_multiple_of(2) => json!([first, second, pod(address, 3)]),
+            Self::RolloutStep => json!([first, second]),
+            _ => json!([pod(address, 1 + number % 2)]),
         }
     }
 
@@ -64,7 +68,7 @@ impl Change {
         let params = PatchParams::default();
         let slice = match self {
             Self::InternalPod => "internal-ipv4",
-            Self::ReplacedPod => "replaced-ipv4",
+            Self::ReplacedPod | Self::RolloutStep => "replaced-ipv4",
             Self::MovedAddress => "moved-ipv4",
             Self::InternalPort => {
                 let patch = Patch::Merge(json!({"spec": {"ports": [{"port": 8000 + u16::from(number)}]}}));

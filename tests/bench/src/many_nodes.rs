@@ -92,7 +92,7 @@ impl ManyNodes {
     /// Adds the Services of [`Change`], and others until this many are announced. The site must have one protocol.
     pub async fn add_changing_services(&self, total: usize) -> Result<()> {
         let eip = &self.protocols[0];
-        let others = (SERVICES + 2..total).flat_map(|n| service(&format!("{eip}-{n}"), eip, &["IPv4"], None));
+        let others = (SERVICES + 2..total).flat_map(|n| with_two_pods(n, eip));
         self.site.create(Change::objects(eip).into_iter().chain(others).collect()).await?;
         self.wait_for_services("True", total).await?;
         self.wait_until_quiet().await.map(drop)
@@ -198,6 +198,13 @@ impl ManyNodes {
             last = next;
         }
     }
+}
+
+/// A Service for which SYN retry and pod failover apply.
+fn with_two_pods(number: usize, eip: &str) -> Vec<Value> {
+    let mut objects = service(&format!("{eip}-{number}"), eip, &["IPv4"], None);
+    objects[1]["endpoints"] = Change::RolloutStep.endpoints(1);
+    objects
 }
 
 fn configuration(protocol: &str) -> Vec<Value> {

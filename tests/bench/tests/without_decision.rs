@@ -25,7 +25,7 @@ async fn run(sandbox: &Sandbox) -> Result<()> {
     cluster.measure(Incident::CommonStart).await?;
     cluster.add_changing_services(12).await?;
 
-    for change in [Change::InternalPod, Change::InternalPort, Change::ReplacedPod] {
+    for change in [Change::InternalPod, Change::InternalPort, Change::RolloutStep, Change::ReplacedPod] {
         // On a busy machine, a late answer of the API server can cause a few decisions.
         let decisions = count_decisions(&cluster, change).await?;
         ensure!(decisions < u64::from(CHANGES / 2), "{CHANGES} times {change:?} caused {decisions} decisions");
