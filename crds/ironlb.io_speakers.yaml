@@ -129,6 +129,10 @@ spec:
                   message:
                     description: Why the node has no sessions.
                     type: string
+                  moreAdvertised:
+                    description: Up to 9000 further addresses, such as `192.0.2.1-192.0.2.7 192.0.2.9`.
+                    maxLength: 512000
+                    type: string
                   routerId:
                     description: The node's router ID.
                     type: string
@@ -502,6 +506,12 @@ spec:
                       type: string
                     maxItems: 1000
                     type: array
+                  moreOwned:
+                    description: |-
+                      Up to 9000 further addresses. Each line has an interface, and its addresses with their epochs, such as
+                      `eth0 192.0.2.7=1 192.0.2.9=3`.
+                    maxLength: 512000
+                    type: string
                   owned:
                     description: The first 1000 addresses that the node owns.
                     items:

@@ -42,7 +42,6 @@ tests:
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
       - {series: 'ironlb_addresses_unknown{eip="a", service_namespace="shop", reason="ApiServerUnreachable"}', values: 1x30}
-      - {series: 'ironlb_addresses_unknown{eip="a", service_namespace="shop", reason="StatusTruncated"}', values: 900x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m

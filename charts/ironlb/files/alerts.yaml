@@ -54,9 +54,8 @@ groups:
             Services in namespace {{ $labels.service_namespace }} whose traffic may go elsewhere, with reason {{ $labels.reason }}:
             {{ $value }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbserviceclash
-      # StatusTruncated only means that a speaker has more addresses than its report can list.
       - alert: IronlbAddressUnknown
-        expr: max by (cluster, namespace, eip, reason) (sum without (service_namespace) (ironlb_addresses_unknown{reason!="StatusTruncated"}))
+        expr: max by (cluster, namespace, eip, reason) (sum without (service_namespace) (ironlb_addresses_unknown))
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -23,6 +23,7 @@ pub mod asn;
 pub mod bgp_conf;
 pub mod bgp_peer;
 mod columns;
+pub mod compact;
 pub mod crd;
 pub mod eip;
 mod limits;

@@ -10,9 +10,11 @@ use serde_with::skip_serializing_none;
 
 use crate::Asn;
 
-/// The highest number of entries in `layer2.owned`. The count beside the list is exact. Chosen: an entry has about 150
-/// bytes, so the list needs a tenth of the largest object in etcd.
-pub const MAX_OWNED: usize = 1000;
+/// The highest number of entries in a list of addresses.
+pub const MAX_LISTED: usize = ironlb_model::SpeakerReport::MAX_LISTED;
+
+/// A compact field may have this many bytes for each entry of the list before it: nine IPv6 addresses with epochs.
+const COMPACT_BYTES: usize = 512;
 
 /// The highest number of entries in `withheld`. The count beside the list is exact. Chosen: each entry has a whole
 /// sentence.
@@ -157,8 +159,9 @@ impl SpeakerStatus {
         cut(&mut self.conditions, MAX_CONDITIONS);
 
         if let Some(layer2) = &mut self.layer2 {
-            cut(&mut layer2.draining, MAX_OWNED.min(longest));
-            cut(&mut layer2.owned, MAX_OWNED.min(longest));
+            cut(&mut layer2.draining, MAX_LISTED.min(longest));
+            cut(&mut layer2.owned, MAX_LISTED.min(longest));
+            cut_words(&mut layer2.more_owned, COMPACT_BYTES * longest);
         }
         if let Some(forwarding) = &mut self.forwarding {
             cut(&mut forwarding.families, MAX_FAMILIES);
@@ -166,7 +169,8 @@ impl SpeakerStatus {
         }
         if let Some(bgp) = &mut self.bgp {
             cut(&mut bgp.listeners, MAX_LISTENERS);
-            cut(&mut bgp.advertised, MAX_OWNED.min(longest));
+            cut(&mut bgp.advertised, MAX_LISTED.min(longest));
+            cut_words(&mut bgp.more_advertised, COMPACT_BYTES * longest);
             cut(&mut bgp.looping_aggregates, MAX_LOOPING);
             cut(&mut bgp.sessions, MAX_SESSIONS.min(longest));
             for session in bgp.sessions.iter_mut().flatten() {
@@ -178,7 +182,7 @@ impl SpeakerStatus {
 
 /// Calls `cut_lists` with ever shorter lengths, until the status is small enough.
 pub(crate) fn shrink<S: Serialize>(mut status: S, cut_lists: fn(&mut S, usize)) -> S {
-    let mut longest = MAX_OWNED;
+    let mut longest = MAX_LISTED;
     loop {
         cut_lists(&mut status, longest);
         if longest == 0 || serde_json::to_vec(&status).is_ok_and(|text| text.len() <= MAX_BYTES) {
@@ -191,6 +195,13 @@ pub(crate) fn shrink<S: Serialize>(mut status: S, cut_lists: fn(&mut S, usize)) 
 pub(crate) fn cut<T>(list: &mut Option<Vec<T>>, limit: usize) {
     if let Some(list) = list {
         list.truncate(limit);
+    }
+}
+
+/// Cuts at a space, because the beginning of an address can be another address.
+fn cut_words(text: &mut Option<String>, bytes: usize) {
+    if let Some(text) = text.as_mut().filter(|text| text.len() > bytes) {
+        text.truncate(text.bytes().take(bytes).rposition(|byte| byte == b' ').unwrap_or(0));
     }
 }
 
@@ -247,11 +258,15 @@ pub struct SpeakerLayer2 {
     /// The number of addresses that the node owns.
     pub owned_count: Option<i64>,
     /// The first 1000 addresses that the node owns.
-    #[schemars(extend("maxItems" = MAX_OWNED))]
+    #[schemars(extend("maxItems" = MAX_LISTED))]
     pub owned: Option<Vec<OwnedVip>>,
+    /// Up to 9000 further addresses. Each line has an interface, and its addresses with their epochs, such as
+    /// `eth0 192.0.2.7=1 192.0.2.9=3`.
+    #[schemars(extend("maxLength" = COMPACT_BYTES * MAX_LISTED))]
+    pub more_owned: Option<String>,
     /// The first 1000 other addresses that the node has owned recently. Other nodes forward packets of open connections
     /// to it.
-    #[schemars(extend("maxItems" = MAX_OWNED))]
+    #[schemars(extend("maxItems" = MAX_LISTED))]
     pub draining: Option<Vec<String>>,
 }
 
@@ -334,8 +349,11 @@ pub struct SpeakerBgp {
     /// The number of addresses that the node advertises in an established session.
     pub advertised_count: Option<i64>,
     /// The first 1000 addresses that the node advertises.
-    #[schemars(extend("maxItems" = MAX_OWNED))]
+    #[schemars(extend("maxItems" = MAX_LISTED))]
     pub advertised: Option<Vec<String>>,
+    /// Up to 9000 further addresses, such as `192.0.2.1-192.0.2.7 192.0.2.9`.
+    #[schemars(extend("maxLength" = COMPACT_BYTES * MAX_LISTED))]
+    pub more_advertised: Option<String>,
     /// The first 100 aggregates for which the node lacks a discard route. Packets for their unused addresses loop
     /// between the node and a router.
     #[schemars(extend("maxItems" = MAX_LOOPING))]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 use crate::speaker::{
-    MAX_ALTERNATIVE_NAMES, MAX_FAMILIES, MAX_GATEWAYS, MAX_INTERFACES, MAX_MACS, MAX_OWNED, MAX_PATHS, MAX_PREFIXES,
+    MAX_ALTERNATIVE_NAMES, MAX_FAMILIES, MAX_GATEWAYS, MAX_INTERFACES, MAX_LISTED, MAX_MACS, MAX_PATHS, MAX_PREFIXES,
     MAX_SESSIONS, MAX_WITHHELD, cut, cut_prefixes, shrink,
 };
 use crate::{Asn, BlockedPath};
@@ -14,7 +14,7 @@ use crate::{Asn, BlockedPath};
 const MAX_OTHER_ADDRESSES: usize = ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES;
 
 /// As many as a Speaker lists as owned and as draining.
-const MAX_RECENTLY_OWNED: usize = 2 * MAX_OWNED;
+const MAX_RECENTLY_OWNED: usize = 2 * MAX_LISTED;
 
 /// A SpeakerSummary has only a status.
 #[derive(CustomResource, Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]

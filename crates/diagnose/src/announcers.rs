@@ -62,8 +62,8 @@ pub struct Announcers<'a> {
     withheld: Vec<Withholding<'a>>,
     /// The Services that an announced vip does not serve.
     unserved: BTreeMap<(IpAddr, &'a ServiceId), Vec<Withholding<'a>>>,
-    /// A node whose report does not list all its vips.
-    truncated_node: Option<&'a NodeName>,
+    /// True if a report does not list all its vips.
+    is_truncated: bool,
     /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare
     /// new vips.
     may_omit_new_vips: bool,
@@ -107,7 +107,7 @@ impl<'a> Announcers<'a> {
             limited: snapshot.eips.values().filter_map(|eip| Some((&eip.name, eip.routes.peers.as_ref()?))).collect(),
             withheld: Vec::new(),
             unserved: BTreeMap::new(),
-            truncated_node: None,
+            is_truncated: false,
             may_omit_new_vips: false,
             expired: BTreeMap::new(),
             causes: Causes::new(snapshot),
@@ -148,9 +148,7 @@ impl<'a> Announcers<'a> {
         let omits_owned = report.unlisted() > 0;
         let omits_advertised =
             report.bgp.advertised_count > u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
-        if omits_owned || omits_advertised {
-            self.truncated_node.get_or_insert(node);
-        }
+        self.is_truncated |= omits_owned || omits_advertised;
         if omits_owned && report.owned.len() < SpeakerReport::MAX_OWNED {
             self.may_omit_new_vips = true;
         }
@@ -390,7 +388,7 @@ impl<'a> Announcers<'a> {
         // The objects of all nodes can say more than one speaker. But without any report, a node with a cut list may
         // announce the vip.
         let reported = most_frequent(&reports);
-        let is_certain = !self.current.is_empty() && (reported.is_some() || self.truncated_node.is_none());
+        let is_certain = !self.current.is_empty() && (reported.is_some() || !self.is_truncated);
         if is_certain && let Some((reason, cause)) = self.causes.find_cause(vip, protocol, reported) {
             return found(ConditionStatus::False, reason, format!("no node announces the address ({cause})"));
         }
@@ -403,7 +401,7 @@ impl<'a> Announcers<'a> {
     /// The finding for a `Local` Service whose endpoints are all on nodes without a BGP session.
     fn find_missing_local_endpoint(&self, vip: &Vip, reports: &[Withholding<'_>]) -> Option<VipFinding<'a>> {
         // A node with a truncated list may announce the vip.
-        if self.truncated_node.is_some() {
+        if self.is_truncated {
             return None;
         }
         if !reports.iter().all(Withholding::lacks_session) || !self.causes.is_local(vip) {
@@ -451,11 +449,10 @@ impl<'a> Announcers<'a> {
 
     /// The state of a vip that no current report mentions.
     fn finding_without_report(&self, vip: IpAddr) -> VipFinding<'a> {
-        if let Some(node) = self.truncated_node {
-            let message = format!(
-                "not among the addresses listed in Speaker {node}, whose list is truncated; see that node's metrics"
-            );
-            return found(ConditionStatus::Unknown, Reason::StatusTruncated, message);
+        if self.is_truncated {
+            // It names no node, or the drain of that node would rewrite all these Services.
+            let message = "a node announces more addresses than its Speaker can list; test this one from a client";
+            return found(ConditionStatus::Unknown, Reason::StatusTruncated, message.to_owned());
         }
         if let Some(node) = self.expired.get(&vip) {
             let message = format!(

@@ -163,9 +163,10 @@ impl<'a> Causes<'a> {
         }
 
         // A node that is alive is in this list only because its report omits reasons.
-        let (node, _) = incomplete.iter().find(|(node, _)| self.snapshot.is_alive(node))?;
-        let message = format!("Speaker {} has a truncated list of reasons; run `ironlb explain`", node.name);
-        Some((Reason::NotAnnounced, message))
+        // The message names no node, or the drain of that node would rewrite all these Services.
+        let message = "the speakers' lists of reasons are full; run `ironlb explain`";
+        let is_any_full = incomplete.iter().any(|(node, _)| self.snapshot.is_alive(node));
+        is_any_full.then(|| (Reason::NotAnnounced, message.to_owned()))
     }
 
     /// The cause if this node answers on an interface that is on another LAN than the vip's subnet. In doubt it is on

@@ -265,7 +265,7 @@ pub struct SpeakerReport {
     pub forwards: BTreeSet<IpFamily>,
     /// The paths on which forwarded packets do not reach this node. The list has a limit.
     pub blocked_paths: BTreeSet<BlockedPath>,
-    /// When and why the node took the vips in `owned`.
+    /// When and why the node took the first [`Self::MAX_LISTED`] vips in `owned`.
     pub taken: BTreeMap<IpAddr, Taken>,
     /// The epoch of the claim on each vip in `owned`. A node that hears no host has no valid claims.
     pub epochs: BTreeMap<IpAddr, u32>,
@@ -284,9 +284,13 @@ pub struct SpeakerReport {
 }
 
 impl SpeakerReport {
-    /// The limit of `owned`, as in the schema of the Speaker. A list of this length prefers the vips that are recorded
-    /// as unannounced.
-    pub const MAX_OWNED: usize = 1000;
+    /// The limit of `owned` and of the advertised vips. A list of this length prefers the vips that are recorded as
+    /// unannounced. Chosen: as many IPv6 addresses with their epochs need half of the largest status.
+    pub const MAX_OWNED: usize = 10_000;
+
+    /// The Speaker object shows this many of them in a readable list, with details. Chosen: an entry has about 150
+    /// bytes, so the list needs a tenth of the largest object in etcd.
+    pub const MAX_LISTED: usize = 1000;
 
     /// The limit of `interfaces`, as in the schema of the Speaker.
     pub const MAX_INTERFACES: usize = 256;

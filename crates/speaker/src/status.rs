@@ -2,10 +2,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::MAX_OWNED;
 use ironlb_api::{
     BlockedPath, OwnedVip, SpeakerForwarding, SpeakerHellos, SpeakerInterface, SpeakerLayer2, SpeakerStatus,
-    SummaryInterface, SummarySession, SummaryStatus, UnusableGateway, VipConflict, WithheldVip,
+    SummaryInterface, SummarySession, SummaryStatus, UnusableGateway, VipConflict, WithheldVip, compact,
 };
 use ironlb_k8s::poll::hello_key::NoKey;
 use ironlb_machine::{MissingHellos, Report, Staleness};
@@ -121,9 +120,14 @@ impl SpeakerFacts {
 
     fn layer2_status(&self) -> SpeakerLayer2 {
         let report = &self.report.shared;
+        let listed = report.owned.iter().take(SpeakerReport::MAX_LISTED);
+        let more = report.owned.iter().skip(SpeakerReport::MAX_LISTED);
         SpeakerLayer2 {
             owned_count: Some(count(report.owned_count)),
-            owned: Some(report.owned.iter().map(|(vip, interface)| self.owned_vip(vip, interface)).collect()),
+            owned: Some(listed.map(|(vip, interface)| self.owned_vip(vip, interface)).collect()),
+            more_owned: compact::write_owned(
+                more.map(|(vip, name)| (*vip, name.as_str(), report.epochs.get(vip).copied())),
+            ),
             draining: Some(draining_vips(report)),
         }
     }
@@ -192,7 +196,7 @@ fn texts(values: impl IntoIterator<Item = impl ToString>) -> Option<Vec<String>>
 
 fn draining_vips(report: &SpeakerReport) -> Vec<String> {
     let given_away = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
-    given_away.take(MAX_OWNED).map(ToString::to_string).collect()
+    given_away.take(SpeakerReport::MAX_LISTED).map(ToString::to_string).collect()
 }
 
 fn gateway_entry((eip, message): (&EipName, &String)) -> UnusableGateway {

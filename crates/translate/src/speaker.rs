@@ -162,7 +162,7 @@ fn read_interface(given: &api::SpeakerInterface, problems: &mut Problems) -> Rep
     }
 }
 
-/// The fields of a [`SpeakerReport`] that come from `status.layer2.owned`.
+/// The fields of a [`SpeakerReport`] that come from `status.layer2`.
 #[derive(Default)]
 struct Ownership {
     owned: BTreeMap<IpAddr, InterfaceName>,
@@ -181,6 +181,12 @@ fn read_ownership(layer2: Option<&api::SpeakerLayer2>, problems: &mut Problems) 
         if let Some(since) = &entry.since {
             read.taken.insert(vip, Taken { since: WallTime(since.0.as_second()), cause: entry.cause.clone() });
         }
+    }
+
+    let more = layer2.and_then(|layer2| layer2.more_owned.as_deref()).unwrap_or_default();
+    for (vip, interface, epoch) in api::compact::read_owned(more).take(SpeakerReport::MAX_OWNED) {
+        read.owned.insert(vip, interface.into());
+        read.epochs.extend(epoch.map(|epoch| (vip, epoch)));
     }
     read
 }
@@ -250,7 +256,9 @@ fn blocked_path(path: &api::BlockedPath) -> Option<BlockedPath> {
 /// list.
 fn bgp(status: &api::SpeakerStatus) -> BgpReport {
     let Some(given) = &status.bgp else { return BgpReport::default() };
-    let advertised: BTreeSet<IpAddr> = given.advertised.iter().flatten().filter_map(|vip| parse_stored(vip)).collect();
+    let more = api::compact::read_advertised(given.more_advertised.as_deref().unwrap_or_default());
+    let advertised = texts(&given.advertised).filter_map(parse_stored).chain(more);
+    let advertised: BTreeSet<IpAddr> = advertised.take(SpeakerReport::MAX_OWNED).collect();
     let listed = u64::try_from(advertised.len()).unwrap_or(u64::MAX);
 
     let sessions = given.sessions.as_deref().unwrap_or_default();

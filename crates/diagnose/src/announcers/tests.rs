@@ -348,7 +348,7 @@ fn condition_names_the_cause_that_no_speaker_reports() {
             "NodeNotReady",
             "(n2: ",
         ),
-        ("full list of reasons", |site| report(site, "n1").withheld_count = 101, false, "NotAnnounced", "n1"),
+        ("full list of reasons", |site| report(site, "n1").withheld_count = 101, false, "NotAnnounced", "are full"),
     ]);
 }
 
@@ -452,7 +452,7 @@ fn vip_stays_new_beside_a_full_list() {
     let others: Vec<String> = (0..SpeakerReport::MAX_OWNED).map(|n| format!("fd00::{n:x}")).collect();
     let owned: Vec<_> = others.iter().map(|vip| (vip.as_str(), "eth0")).collect();
     add_speaker(&mut site, "n1", &owned, &[]);
-    std::sync::Arc::make_mut(site.speakers.values_mut().next().unwrap()).owned_count = 5000;
+    std::sync::Arc::make_mut(site.speakers.values_mut().next().unwrap()).owned_count = 50_000;
     let record = Record { unannounced: [ip("10.0.0.1")].into(), ..Record::default() };
     assert_eq!(Announcers::new(&site).without_announced(record.clone(), &planned(&site).services[0].verdict), record);
 }

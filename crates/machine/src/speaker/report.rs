@@ -46,8 +46,9 @@ impl Speaker {
         let owned_count = u64::try_from(answered.len()).unwrap_or(u64::MAX);
         let owned = vips_to_list(answered, snapshot);
 
-        let taken = owned.keys().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect();
-        let services = owned.keys().filter_map(|vip| Some((*vip, decided.layer2.get(vip)?.service.clone()))).collect();
+        let listed = owned.keys().take(SpeakerReport::MAX_LISTED);
+        let taken = listed.clone().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect();
+        let services = listed.filter_map(|vip| Some((*vip, decided.layer2.get(vip)?.service.clone()))).collect();
         let claims = self.claims().claims;
         let epochs = owned.iter().filter_map(|(vip, name)| Some((*vip, claims.get(name)?.get(vip)?.0))).collect();
         let lans =

@@ -370,14 +370,14 @@ fn a_speaker_that_ends_claims_no_vip_of_a_new_eip() {
 
 #[test]
 fn a_report_lists_some_vips_and_counts_all() {
-    let mut site = site(1, 1050);
+    let mut site = site(1, 10_050);
     let last = site.services.values_mut().max_by_key(|service| service.addresses().next()).unwrap();
     let new = last.addresses().next().unwrap();
     Arc::make_mut(last).record.unannounced = vec![new];
     let mut lan = Lan::new(1, Timing::default(), &site);
     lan.run(Duration::from_secs(3), |_| {});
     let report = &lan.speakers[0].decision.as_ref().unwrap().report.shared;
-    assert_eq!((report.owned_count, report.owned.len(), report.taken.len()), (1050, MAX_OWNED, MAX_OWNED));
+    assert_eq!((report.owned_count, report.owned.len(), report.taken.len()), (10_050, MAX_OWNED, 1000));
     assert!(report.owned.contains_key(&new), "a new vip is always listed");
 }
 

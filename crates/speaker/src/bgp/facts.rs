@@ -10,13 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::BgpPlan;
-use ironlb_api::{SpeakerBfd, SpeakerBgp, SpeakerListener, SpeakerSession, SpeakerSessionFamily};
+use ironlb_api::{SpeakerBfd, SpeakerBgp, SpeakerListener, SpeakerSession, SpeakerSessionFamily, compact};
 use ironlb_bgp::{Listening, SessionStatus, Status, bfd};
 use ironlb_bgp_proto::codec::Notification;
 use ironlb_bgp_proto::codec::iana::{cease, error, open};
 use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_k8s::time::api_time;
-use ironlb_model::{Asn, BgpReport, IpFamily, Peering, Reason, RouterIdentity, SessionError, Timestamp, WallTime};
+use ironlb_model::{
+    Asn, BgpReport, IpFamily, Peering, Reason, RouterIdentity, SessionError, SpeakerReport, Timestamp, WallTime,
+};
 
 use super::config::Unmet;
 
@@ -173,7 +175,12 @@ impl BgpFacts {
             booting: report.booting.then_some(true),
             listeners: Some(listeners.collect()),
             advertised_count: Some(count(report.advertised_count)),
-            advertised: Some(report.advertised.iter().map(ToString::to_string).collect()),
+            advertised: Some(
+                report.advertised.iter().take(SpeakerReport::MAX_LISTED).map(ToString::to_string).collect(),
+            ),
+            more_advertised: compact::write_advertised(
+                report.advertised.iter().skip(SpeakerReport::MAX_LISTED).copied(),
+            ),
             looping_aggregates: (!report.looping.is_empty())
                 .then(|| report.looping.iter().map(ToString::to_string).collect()),
             established: (!sessions.is_empty()).then(|| format!("{}/{}", report.established.len(), sessions.len())),

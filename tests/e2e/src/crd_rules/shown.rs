@@ -93,7 +93,7 @@ async fn speaker_columns(server: &Server, report: &mut Report) -> anyhow::Result
         ready: Some(true),
         members_count: Some(2),
         bgp: Some(SpeakerBgp { established: Some("1/2".to_owned()), ..SpeakerBgp::default() }),
-        layer2: Some(SpeakerLayer2 { owned_count: Some(1), owned: Some(vec![owned]), draining: None }),
+        layer2: Some(SpeakerLayer2 { owned_count: Some(1), owned: Some(vec![owned]), ..SpeakerLayer2::default() }),
         withheld_count: Some(0),
         ..SpeakerStatus::default()
     };
