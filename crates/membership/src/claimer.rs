@@ -13,7 +13,7 @@ use crate::members::Members;
 use crate::notice::{ClaimCause, Notice};
 use crate::owners::Owners;
 use crate::polled::Polled;
-use crate::prober::{NEW_VIP_PROBED_AFTER, Prober, Purpose};
+use crate::prober::{AT_ONCE, NEW_VIP_PROBED_AFTER, Prober, Purpose};
 use crate::timing::{BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, LAST_RESORT_AFTER};
 
 #[derive(Debug, Clone, Default)]
@@ -26,6 +26,10 @@ pub(crate) struct Claimer {
     replaced: BTreeMap<IpAddr, NodeName>,
     /// For each vip that this node may claim and no node owns: since when.
     free: BTreeMap<IpAddr, Duration>,
+    /// The same for the new vips that the prober has no room for, the next one first. Each frame reads all of `free`.
+    queued: VecDeque<(IpAddr, Duration)>,
+    /// The most new vips that were free together, since none was.
+    backlog: usize,
     /// The vips that would be free, but a node answers the probes for them.
     polled: Polled,
     pub(crate) conflicts: Conflicts,
@@ -57,6 +61,7 @@ impl Claimer {
 
     /// Finds the free vips after a change of the election or of the owners.
     pub(crate) fn find_free(&mut self, owners: &Owners, prober: &mut Prober) {
+        self.free.extend(std::mem::take(&mut self.queued));
         let mut free = BTreeMap::new();
         for (vip, candidacy) in self.candidacies.iter().flatten() {
             let other = owners.others.get(vip).filter(|(_, owner)| self.replaced.get(vip) != Some(owner));
@@ -67,9 +72,27 @@ impl Claimer {
 
         // A polled vip has an owner that answers, so it is not free. Polling ends if this node cannot claim the vip.
         self.polled.vips.retain(|vip, _| free.remove(vip).is_some());
-        prober.retain(Purpose::Claim, |vip| free.contains_key(vip));
-        prober.retain(Purpose::Poll, |vip| self.polled.vips.contains_key(vip));
         self.free = free;
+        self.queue_new_vips(owners);
+        prober.retain(Purpose::Claim, |vip| self.free.contains_key(vip));
+        prober.retain(Purpose::Poll, |vip| self.polled.vips.contains_key(vip));
+    }
+
+    /// Each node begins with the vips for which it ranks first, so that the nodes probe different ones.
+    fn queue_new_vips(&mut self, owners: &Owners) {
+        let new = self.free.iter().filter(|(vip, _)| self.never_had_owner(**vip, owners));
+        let mut new: Vec<_> = new.map(|(vip, since)| (self.rank(*vip), *since, *vip)).collect();
+        self.backlog = if new.is_empty() { 0 } else { self.backlog.max(new.len()) };
+
+        new.sort_unstable();
+        for (_, since, vip) in new.into_iter().skip(AT_ONCE) {
+            self.free.remove(&vip);
+            self.queued.push_back((vip, since));
+        }
+    }
+
+    fn never_had_owner(&self, vip: IpAddr, owners: &Owners) -> bool {
+        self.new.contains(&vip) && !owners.causes.contains_key(&vip)
     }
 
     /// Leaves a vip to a node whose hellos do not arrive, for as long as that node answers.
@@ -103,6 +126,7 @@ impl Claimer {
             self.free.insert(vip, members.awake());
         }
 
+        let free_before = self.free.len();
         let mut claims = Vec::new();
         for DueVip { vip, free_for, needs_probe } in due {
             if needs_probe {
@@ -121,6 +145,9 @@ impl Claimer {
             claims.push((vip, Some(Claim { epoch, is_offered: false })));
         }
         owners.change(claims, outputs);
+
+        let room = free_before - self.free.len();
+        self.free.extend(self.queued.drain(..room.min(self.queued.len())));
     }
 
     fn due_vips(&self, members: &Members, owners: &Owners) -> Vec<DueVip> {
@@ -128,7 +155,7 @@ impl Claimer {
         let mut due = Vec::new();
         for (&vip, &since) in &self.free {
             // Without hellos, the answers of other nodes show the owner.
-            let needs_probe = lacks_hellos || (self.new.contains(&vip) && !owners.causes.contains_key(&vip));
+            let needs_probe = lacks_hellos || self.never_had_owner(vip, owners);
             let free_for = members.awake().saturating_sub(since);
             if self.wait_before_claim(vip, needs_probe, members, owners).is_some_and(|wait| free_for >= wait) {
                 due.push(DueVip { vip, free_for, needs_probe });
@@ -175,10 +202,11 @@ impl Claimer {
             Candidacy::LastResort { .. } | Candidacy::HandsOver => return None,
         };
 
-        // Further candidates wait until the first one has probed a new vip. A vip that had an owner needs no such wait:
-        // each candidate sends its last probe after the claim of the candidate before.
+        // Further candidates wait until the first one has probed a new vip, which may be the last of the backlog. A vip
+        // that had an owner needs no such wait: each candidate sends its last probe after the claim of the one before.
         if rank > 0 && is_probed && self.new.contains(&vip) {
-            wait += NEW_VIP_PROBED_AFTER;
+            let batches = u32::try_from(self.backlog.div_ceil(AT_ONCE).max(1)).unwrap_or(u32::MAX);
+            wait += NEW_VIP_PROBED_AFTER.saturating_mul(batches);
         }
 
         // An owner that this node replaces still answers, like one that offers the vip.

@@ -50,7 +50,7 @@ const BETWEEN_ROUNDS_AT_REST: Duration = Duration::from_secs(10);
 pub(crate) const NEW_VIP_PROBED_AFTER: Duration = BETWEEN_NEW_VIP_PROBES.saturating_mul(PROBES as u32);
 
 /// Further vips wait for the end of another series. Chosen: for new vips, a node sends at most 350 probes in a second.
-const AT_ONCE: usize = 100;
+pub(crate) const AT_ONCE: usize = 100;
 
 /// No host has these addresses (RFC 7600 section 4.8, RFC 6666). A host that answers for one answers for any address:
 /// it does proxy ARP.

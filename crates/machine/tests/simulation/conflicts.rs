@@ -1,7 +1,8 @@
-//! New vips that a host outside the cluster still uses.
+//! New vips and their probes, also if a host outside the cluster still uses them.
 
-use crate::cluster::{Bug, Cluster};
+use crate::cluster::{Bug, Cluster, Fault};
 use crate::has_one_owner_each;
+use crate::traffic::Kind;
 
 const MINUTE: u64 = 60_000;
 
@@ -63,4 +64,29 @@ fn only_three_nodes_probe_often_and_only_for_ten_minutes() {
     cluster.conflict_probes.clear();
     cluster.run(MINUTE);
     assert!(cluster.conflict_probes.len() <= 8);
+}
+
+#[test]
+fn many_new_vips_are_probed_once_and_spread() {
+    const VIPS: usize = 900;
+    let mut cluster = Cluster::new(3, VIPS.try_into().unwrap(), 1, Bug::None);
+    cluster.forget_announcements();
+    cluster.run(8000);
+
+    assert!(has_one_owner_each(&cluster));
+    let claims = cluster.log.iter().filter(|line| line.contains("Gained")).count();
+    let probes = cluster.traffic.0.iter().filter(|frame| frame.kind == Kind::Arp).count();
+    // A series has three probes. The rest is for proxy ARP and the self-test.
+    assert!(claims == VIPS && probes < 3 * VIPS + 300, "{claims} claims, {probes} probes");
+    let most = cluster.decisions().map(|(_, decision)| decision.report.shared.owned.len()).max().unwrap();
+    assert!(most <= VIPS / 3 * 5 / 4, "{most}");
+}
+
+#[test]
+fn new_vips_of_a_node_that_dies_do_not_wait_for_its_backlog() {
+    let mut cluster = Cluster::new(3, 900, 1, Bug::None);
+    cluster.forget_announcements();
+    cluster.fault_after(2500, Fault::Power(0, false));
+    cluster.run(8500);
+    assert!(has_one_owner_each(&cluster));
 }
