@@ -69,6 +69,7 @@ if ((EUID == 0)); then
     bench speakers || failed=1
     for protocol in layer2 bgp; do
         bench changes "$protocol" || failed=1
+        bench many_services "$protocol" || failed=1
     done
     # The load on the API server and the LAN. These figures have no limits; the test api_load asserts how they grow.
     for size in '10 bgp' '25 bgp' '50 bgp' '10 layer2' '25 layer2' '1 bgp --objects=999'; do

@@ -29,7 +29,8 @@ pub struct Costs {
 }
 
 impl Costs {
-    pub(crate) fn since(&self, before: &Self) -> Self {
+    #[must_use]
+    pub fn since(&self, before: &Self) -> Self {
         Self {
             time: self.time - before.time,
             writes: growth(&self.writes, &before.writes),

@@ -98,6 +98,19 @@ impl ManyNodes {
         self.wait_until_quiet().await.map(drop)
     }
 
+    /// Adds Services until each protocol has this many. No speaker may run yet.
+    pub async fn add_unannounced_services(&self, total: usize) -> Result<()> {
+        for eip in &self.protocols {
+            self.site.create((SERVICES..total).flat_map(|n| with_two_pods(n, eip)).collect()).await?;
+        }
+        self.wait_for_services("False", total).await
+    }
+
+    /// What the cluster has cost since its start.
+    pub async fn costs(&self) -> Result<Costs> {
+        self.meter.read(&self.site).await
+    }
+
     /// Waits for a minute. Returns the frames at a host outside the cluster, and the mean CPU time of a speaker.
     pub async fn measure_idle_minute(&self) -> Result<(u64, Duration)> {
         let cpu_time = || self.site.speakers().map(Process::processor_time).sum::<Result<Duration>>();
@@ -155,10 +168,11 @@ impl ManyNodes {
     }
 
     /// Waits until this many Services for each protocol have this status in `ironlb.io/Announced`.
-    async fn wait_for_services(&self, status: &str, wanted: usize) -> Result<()> {
+    pub async fn wait_for_services(&self, status: &str, wanted: usize) -> Result<()> {
         let services: Api<Service> = Api::all(self.client.clone());
         wait_for(PATIENCE, &format!("{wanted} Services with Announced={status}"), || async {
-            tokio::time::sleep(Duration::from_millis(500)).await;
+            // A list of thousands of Services is itself a load.
+            tokio::time::sleep(Duration::from_millis(500 + 2 * wanted as u64)).await;
             let listed = services.list(&ListParams::default()).await?;
             let conditions = listed.into_iter().filter_map(|service| service.status?.conditions).flatten();
             let found = conditions.filter(|one| one.type_ == ANNOUNCED && one.status == status).count();
@@ -209,10 +223,10 @@ fn with_two_pods(number: usize, eip: &str) -> Vec<Value> {
 
 fn configuration(protocol: &str) -> Vec<Value> {
     if protocol == "layer2" {
-        return vec![object("Eip", protocol, &json!({"address": "172.20.64.0/20", "protocol": protocol}))];
+        return vec![object("Eip", protocol, &json!({"address": "172.20.64.0/18", "protocol": protocol}))];
     }
     vec![
-        object("Eip", protocol, &json!({"address": "172.22.0.0/20"})),
+        object("Eip", protocol, &json!({"address": "172.22.0.0/18"})),
         object("BgpConf", "default", &json!({"as": 65000})),
         object("BgpPeer", "router", &json!({"conf": {"peerAs": 65001, "neighborAddress": "192.168.0.241"}})),
     ]

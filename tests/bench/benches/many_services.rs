@@ -1,0 +1,124 @@
+//! Three speakers with 5,000 announced Services: a first start, a restart of all, and a death.
+//!
+//! `cargo bench -p ironlb-bench --bench many_services -- layer2`, as root; or with `bgp`. A second argument changes the
+//! number of Services.
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use ironlb_bench::{Incident, ManyNodes, Process, row};
+use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
+
+fn main() -> Result<ExitCode> {
+    sandbox::run_role()?;
+    let mut arguments = std::env::args().skip(1).filter(|argument| !argument.starts_with('-'));
+    let protocol = arguments.next().context("layer2 or bgp")?;
+    let services = arguments.next().map_or(Ok(5000), |text| text.parse())?;
+    let sandbox = sandbox::enter(Lifetime::OfTheCommand)?;
+    let runtime = tokio::runtime::Runtime::new()?;
+    let outcome = runtime.block_on(measure(&sandbox, protocol, services));
+    runtime.shutdown_background();
+    Ok(if outcome? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+async fn measure(sandbox: &Sandbox, protocol: String, services: u16) -> Result<bool> {
+    let cluster = ManyNodes::prepare(sandbox, 3, vec![protocol.clone()]).await?;
+    cluster.add_unannounced_services(services.into()).await?;
+    cluster.wait_until_quiet().await?;
+    let mut run = Run { cluster, protocol, services, has_passed: true };
+
+    run.start("first start", services.into()).await?;
+    if run.is_layer2() {
+        let most = run.announced().await?.into_iter().max().unwrap_or_default();
+        run.row("first start: most addresses of a node", most, (5 * u64::from(services)).div_ceil(12));
+    }
+    (1..=3).for_each(|number| run.cluster.site.kill_speaker(number));
+    run.start("restart of all", 0).await?;
+    run.death().await?;
+    Ok(run.has_passed)
+}
+
+struct Run {
+    cluster: ManyNodes,
+    protocol: String,
+    services: u16,
+    has_passed: bool,
+}
+
+impl Run {
+    /// Starts all speakers. At most `changed` addresses may get a new owner or a new condition.
+    async fn start(&mut self, what: &str, changed: u64) -> Result<()> {
+        let (before, began) = (self.cluster.costs().await?, Instant::now());
+        (1..=3).try_for_each(|number| self.cluster.site.start_speaker(number))?;
+        wait_for(PATIENCE, "all addresses to be announced", || async {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            let all = self.announced().await?.into_iter();
+            let announced = if self.is_layer2() { all.sum() } else { all.max().unwrap_or_default() };
+            Ok((announced >= self.services.into()).then_some(()))
+        })
+        .await?;
+        self.row(&format!("{what}: seconds until all are announced"), began.elapsed().as_secs(), 30);
+
+        self.cluster.wait_until_quiet().await?;
+        self.cluster.wait_for_services("True", self.services.into()).await?;
+        let writes = self.cluster.costs().await?.since(&before).writes["services"];
+        let used = self.cpu_times()?.into_iter().max().unwrap_or_default();
+        self.row(&format!("{what}: a speaker's CPU time in ms"), used.as_millis().try_into()?, 10_000);
+        self.row(&format!("{what}: claims"), self.claims().await?.into_iter().sum(), changed);
+        // A Service shows first that it waits for a node, and then that it is announced.
+        self.row(&format!("{what}: writes of conditions"), writes, 2 * changed);
+        Ok(())
+    }
+
+    async fn death(&mut self) -> Result<()> {
+        let moved = if self.is_layer2() { self.announced().await?[2] } else { 0 };
+        let (times, claims) = (self.cpu_times()?, self.claims().await?);
+        let costs = self.cluster.measure(Incident::NodeDeath).await?;
+        self.cluster.wait_for_services("True", self.services.into()).await?;
+
+        let used = self.cpu_times()?.into_iter().zip(times).map(|(now, before)| now - before).max().unwrap_or_default();
+        let claims = self.claims().await?.into_iter().zip(claims).map(|(now, before)| now - before).sum();
+        self.row("death: a speaker's CPU time in ms", used.as_millis().try_into()?, 10_000);
+        self.row("death: claims", claims, moved);
+        self.row("death: writes of conditions", costs.writes["services"], moved);
+        Ok(())
+    }
+
+    fn is_layer2(&self) -> bool {
+        self.protocol == "layer2"
+    }
+
+    fn cpu_times(&self) -> Result<Vec<Duration>> {
+        self.cluster.site.speakers().map(Process::processor_time).collect()
+    }
+
+    async fn announced(&self) -> Result<Vec<u64>> {
+        self.of_each_speaker(
+            if self.is_layer2() {
+                "ironlb_speaker_addresses_answered"
+            } else {
+                "ironlb_speaker_bgp_prefixes_advertised"
+            },
+            &[],
+        )
+        .await
+    }
+
+    async fn claims(&self) -> Result<Vec<u64>> {
+        self.of_each_speaker("ironlb_speaker_membership_notices_total", &["Gained"]).await
+    }
+
+    async fn of_each_speaker(&self, metric: &str, labels: &[&str]) -> Result<Vec<u64>> {
+        let mut values = Vec::new();
+        for speaker in self.cluster.site.speakers() {
+            values.push(speaker.metrics().await?.sum(metric, labels));
+        }
+        Ok(values)
+    }
+
+    fn row(&mut self, what: &str, measured: u64, limit: u64) {
+        let what = format!("{} Services, {}, {what}", self.services, self.protocol);
+        self.has_passed &= row(&what, &measured.to_string(), &limit.to_string(), measured <= limit);
+    }
+}
