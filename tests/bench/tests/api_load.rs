@@ -6,6 +6,7 @@
 use anyhow::{Result, ensure};
 use ironlb_bench::{Incident, ManyNodes};
 use ironlb_lab::{Lifetime, Sandbox, sandbox};
+use ironlb_model::SpeakerReport;
 use libtest_mimic::{Arguments, Trial};
 
 const NODES: u8 = 6;
@@ -37,5 +38,22 @@ async fn count(sandbox: &Sandbox) -> Result<()> {
             ensure!(costs.events["speakers"] < costs.writes["speakers"].max(1), "a speaker watches others: {costs:?}");
         }
     }
+    cordon_rewrites_none_of_many_services(&cluster).await
+}
+
+async fn cordon_rewrites_none_of_many_services(cluster: &ManyNodes) -> Result<()> {
+    // This waits until all show that they are announced, also those beyond the readable list.
+    cluster.add_changing_services(SpeakerReport::MAX_LISTED + 20).await?;
+    let before = cluster.costs().await?;
+    cluster.site.server.kubectl(&["cordon", "n1"])?;
+    // It keeps the address of the `Local` Service.
+    cluster.site.server.kubectl(&[
+        "wait",
+        "--for=jsonpath={.status.bgp.advertisedCount}=1",
+        "--timeout=10m",
+        "speaker/n1",
+    ])?;
+    let costs = cluster.wait_until_quiet().await?.since(&before);
+    ensure!(costs.writes["services"] == 0, "a cordon rewrites Services: {costs:?}");
     Ok(())
 }

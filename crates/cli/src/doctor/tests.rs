@@ -617,6 +617,7 @@ fn problems_of_services_are_found() {
         (unowned(withheld("OfALaterVersion")), "Error OfALaterVersion"),
         (unowned(withheld("NodeDrained")), "Error NotAnnounced"),
         (json!({"Speaker n1": {"status": withheld("NoArpReply")}}), "Error NoArpReply"),
+        (unowned(json!({"layer2": {"moreOwned": "eth0 192.0.2.100=1"}, "bgp": {"moreAdvertised": "::1-ffff::"}})), ""),
         (unowned(json!({"layer2": {"ownedCount": 5000}})), "Warning StatusTruncated"),
         // The conditions on the Service do not count, because they may be old.
         (with_conditions("Service web", &[assigned("False", "NoFreeAddress"), announced("False", "NoEndpoints")]), ""),
