@@ -68,7 +68,7 @@ ARROWS = {
     },
     # tests: they run the released programs, so they may use only their types
     "lab": {"model", "api"},
-    "e2e": {"lab", "model", "api"},
+    "e2e": {"apiserver", "lab", "model", "api"},
     "backend": set(),
     "apiserver": set(),
     # BGP and BFD, tested with other routers

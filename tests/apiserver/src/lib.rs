@@ -11,6 +11,7 @@ use std::env;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -62,9 +63,11 @@ impl ApiServer {
              --initial-advertise-peer-urls http://127.0.0.1:{peer} --initial-cluster default=http://127.0.0.1:{peer}",
             directory.display()
         );
+        // Without an advertised address, the API server needs a default route.
         let apiserver = format!(
             "--etcd-servers http://127.0.0.1:{client} --bind-address 127.0.0.1 --secure-port {api} \
-             --endpoint-reconciler-type none --service-cluster-ip-range 10.123.0.0/16 --authorization-mode RBAC \
+             --advertise-address 127.0.0.1 --endpoint-reconciler-type none \
+             --service-cluster-ip-range 10.123.0.0/16 --authorization-mode RBAC \
              --tls-cert-file {0}/server.crt --tls-private-key-file {0}/server.key --token-auth-file {0}/tokens.csv \
              --service-account-issuer https://test --service-account-key-file {0}/token.pub \
              --service-account-signing-key-file {0}/token.key --shutdown-delay-duration 0s {1}",
@@ -86,6 +89,8 @@ impl ApiServer {
         let shell = Command::new("bash")
             .arg("-c")
             .arg(script)
+            // Ctrl-C must not end the shell, which has to clean up.
+            .process_group(0)
             .stdin(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()

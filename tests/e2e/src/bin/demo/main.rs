@@ -1,9 +1,10 @@
 //! `make demo` starts a site, installs ironlb and shows its features. All numbers are from the running site.
 //!
 //! The demo removes the site at its end. With `KEEP=1` the site stays: `demo kubectl ...` and `demo exec HOST ...` run
-//! commands in it, and `demo down` removes it.
+//! commands in it, and `demo down` removes it. `demo small` needs no site and no root.
 
 mod bgp;
+mod small;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -40,11 +41,14 @@ fn main() -> Result<ExitCode> {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words.as_slice() {
         [] => show(),
+        ["small"] => tokio::runtime::Runtime::new()?.block_on(small::show()),
         ["down"] => down(),
         ["kubectl", ..] => within(|| visit::kubectl(&arguments[1..])),
         ["exec", host, _, ..] => within(|| visit::on_host(host, &arguments[2..])),
         _ => {
-            anyhow::bail!("usage: demo [down | kubectl ARGUMENTS... | exec HOST COMMAND...]; KEEP=1 leaves the site up")
+            anyhow::bail!(
+                "usage: demo [small | down | kubectl ARGUMENTS... | exec HOST COMMAND...]; KEEP=1 leaves the site up"
+            )
         }
     }
 }
