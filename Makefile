@@ -33,6 +33,9 @@ export IRONLB_IMAGES ?= $(abspath $(LAB_IMAGES))
 endif
 # `make demo KEEP=1` does not remove the cluster.
 export KEEP
+# If no site can run on this machine, `make demo` and `make test` do what they can without one. IRONLB_REQUIRE_SITE=1 forbids that.
+WHY_NO_SITE = $(shell KUBERNETES='$(KUBERNETES)' scripts/platform.sh)
+test-rest test-all demo-recording: export IRONLB_REQUIRE_SITE = 1
 
 PART := scripts/part.sh
 # The programs that `make lab-images` builds. `cargo run --package` would compile the dependencies again, with other features.
@@ -44,18 +47,25 @@ help: ## list all commands
 
 # --- prerequisites ---------------------------------------------------------------------------------------------------
 
-.PHONY: root platform machine prerequisites prerequisites-build prerequisites-image prerequisites-lab prerequisites-fuzz
-prerequisites: root platform prerequisites-build prerequisites-lab ## install missing Debian packages and Rust
+.PHONY: root platform platform-site machine
+.PHONY: prerequisites prerequisites-small prerequisites-build prerequisites-image prerequisites-lab prerequisites-rest prerequisites-fuzz
+prerequisites: platform-site prerequisites-build prerequisites-lab ## install missing Debian packages and Rust
+prerequisites-small: platform
+	@scripts/prerequisites.sh small
 prerequisites-build:
 	@scripts/prerequisites.sh build
 prerequisites-image:
 	@scripts/prerequisites.sh image
 prerequisites-lab: root
 	@scripts/prerequisites.sh lab
+prerequisites-rest: platform-site
+	@scripts/prerequisites.sh rest
 prerequisites-fuzz:
 	@scripts/prerequisites.sh fuzz
 platform:
-	@scripts/prerequisites.sh site
+	@scripts/platform.sh >/dev/null
+platform-site:
+	@IRONLB_REQUIRE_SITE=1 scripts/platform.sh
 machine: prerequisites
 	@scripts/machine.sh
 root:
@@ -131,25 +141,31 @@ site: ## build the documentation site from docs/; open site/index.html
 
 # `make test-all SHARD=2/8` runs the second of eight shards of the test programs. CI runs all shards at the same time.
 SHARD = 1/1
-# The demo and the tests that are not in Rust belong to the first shard.
-DEMO_TEST = $(if $(filter 1/%,$(SHARD)),demo)
-SCRIPT_TESTS = $(if $(filter 1/%,$(SHARD)),test-chart test-monitoring test-image-writer)
+# The demos and the tests that are not in Rust belong to the first shard.
+SHORT_SCRIPTS = $(if $(filter 1/%,$(SHARD)),test-chart test-image-writer)
+LONG_SCRIPTS = $(if $(filter 1/%,$(SHARD)),test-monitoring demo-small demo-site)
 TEST_PROGRAMS = scripts/with-lab.sh scripts/parallel_tests.py --shard $(SHARD)
 
-.PHONY: test test-rest test-all test-unit test-chart test-monitoring test-image-writer test-lab test-interop test-e2e
+.PHONY: test test-short test-small test-rest test-all test-unit test-chart test-monitoring test-image-writer test-lab test-interop test-e2e
 ifeq ($(KUBERNETES),1.23)
 # Most other tests need admission policies or CEL rules.
 ONLY = quick-start take-over
 test test-rest test-all: test-e2e
 else
-test: machine lab-bin $(SCRIPT_TESTS) lab-images ## the short tests without a site, and one site with allocation, failover, a drain and BGP
+test: platform ## the short tests, and one site with allocation, failover, a drain and BGP; without privileges: test-small
+	@$(MAKE) $(if $(WHY_NO_SITE),test-small,test-short)
+
+test-short: machine lab-bin $(SHORT_SCRIPTS) lab-images
 	@$(PART) 'tests without a site, and the main paths' $(TEST_PROGRAMS) --suite short
 
-test-rest: machine lab-bin monitoring-bin $(DEMO_TEST) lab-images ## what `make test` leaves out: the demo, long simulations, the other scenarios, other routers, the lab itself
+test-small: prerequisites-small lab-bin $(SHORT_SCRIPTS) ## the tests of `make test` that need no privileges
+	@$(PART) 'tests that need no privileges' $(TEST_PROGRAMS) --suite short --unprivileged '$(WHY_NO_SITE)'
+
+test-rest: machine prerequisites-rest lab-bin monitoring-bin $(LONG_SCRIPTS) lab-images ## what `make test` leaves out: the demos, alerts, long simulations, the other scenarios, other routers, the lab itself
 	@$(PART) 'the other sites' $(TEST_PROGRAMS) --suite rest
 
 # Not `test test-rest`, because the short tests can run while the sites wait.
-test-all: machine lab-bin monitoring-bin $(SCRIPT_TESTS) $(DEMO_TEST) lab-images ## every test
+test-all: machine prerequisites-rest lab-bin monitoring-bin $(SHORT_SCRIPTS) $(LONG_SCRIPTS) lab-images ## every test
 	@$(PART) 'all test programs' $(TEST_PROGRAMS)
 endif
 
@@ -164,18 +180,18 @@ test-unit: prerequisites-build lab-bin ## all tests that need no lab site
 test-chart: lab-bin
 	@$(PART) 'chart, with Helm' scripts/with-lab.sh scripts/chart.sh --required
 
-test-monitoring: prerequisites-lab monitoring-bin ## the alerts with promtool, and the dashboard with Grafana's schema
+test-monitoring: prerequisites-rest monitoring-bin ## the alerts with promtool, and the dashboard with Grafana's schema
 	@$(PART) 'alerts and dashboard' tests/monitoring/check.sh
 
-test-lab: lab-bin lab-images
+test-lab: machine prerequisites-rest lab-bin lab-images
 	@$(PART) 'the lab itself' scripts/with-lab.sh scripts/parallel_tests.py tests/lab
 
-test-interop: prerequisites-lab ## BGP and BFD with FRR, BIRD, GoBGP and OpenBGPD, without a cluster
+test-interop: prerequisites-rest ## BGP and BFD with FRR, BIRD, GoBGP and OpenBGPD, without a cluster
 	@$(PART) 'BGP and BFD with other routers' scripts/cargo-test.sh --workspace --test matrix
 
 SCENARIO_PROGRAMS = $(patsubst tests/e2e/tests/%.rs,--test %,$(wildcard tests/e2e/tests/*.rs))
 
-test-e2e: lab-bin monitoring-bin lab-images ## only the scenarios; ONLY=text runs those with text in their name
+test-e2e: machine prerequisites-rest lab-bin monitoring-bin lab-images ## only the scenarios; ONLY=text runs those with text in their name
 ifeq ($(ONLY),)
 	@$(PART) 'scenarios in the lab' scripts/with-lab.sh scripts/parallel_tests.py tests/e2e
 else
@@ -203,7 +219,7 @@ RUNS ?= 3
 
 .PHONY: soak
 soak: NEW_SEED := $(shell date +%s)
-soak: prerequisites lab-bin monitoring-bin lab-images ## repeated and larger tests, for hours; RUNS=1 is shorter
+soak: prerequisites prerequisites-rest lab-bin monitoring-bin lab-images ## repeated and larger tests, for hours; RUNS=1 is shorter
 	@$(MAKE) fuzz FUZZ_SECONDS=600
 	@IRONLB_SOAK=1 PROPTEST_CASES=20000 PROPTEST_RNG_SEED=$(NEW_SEED) $(PART) 'property tests, searches and simulations, many cases, seed $(NEW_SEED)' \
 	    scripts/cargo-test.sh --config profile.dev.opt-level=2 --lib --bins --test '*' --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
@@ -214,12 +230,12 @@ soak: prerequisites lab-bin monitoring-bin lab-images ## repeated and larger tes
 	done
 
 .PHONY: chaos
-chaos: prerequisites lab-bin lab-images ## random faults on a site with clients; MINUTES=10, SEED=number repeats a run
+chaos: prerequisites prerequisites-rest lab-bin lab-images ## random faults on a site with clients; MINUTES=10, SEED=number repeats a run
 	@$(PART) 'random faults' scripts/with-lab.sh $(BUILT)/chaos
 
 # The guest is slow, so it needs the release build.
 .PHONY: test-kernel
-test-kernel: prerequisites-image lab-bin lab-images ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there
+test-kernel: platform-site prerequisites-image lab-bin lab-images ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there
 	@scripts/prerequisites.sh kernel
 	@$(PART) 'release images' scripts/images.sh release image/bench ironlb backend pause
 ifeq ($(SITE),1)
@@ -231,27 +247,38 @@ endif
 
 # --- demo -----------------------------------------------------------------------------------------------------------------
 
-.PHONY: demo prerequisites-demo demo-down
-demo: root platform prerequisites-demo lab-bin ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it
-	@$(PART) 'build ironlb and the demo' scripts/images.sh dev $(CACHE)/demo ironlb backend pause demo
-	@IRONLB_IMAGES=$(CACHE)/demo scripts/with-lab.sh $(CACHE)/demo/demo
+.PHONY: demo demo-site demo-small prerequisites-demo demo-down
+demo: platform ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it; without privileges: demo-small
+	@$(MAKE) $(if $(WHY_NO_SITE),demo-small,demo-site)
+
+demo-small: platform ## only an API server and the controller; needs no privileges
+	@echo 'This is the small demo: Services get addresses, but nothing announces them.'
+	@$(if $(WHY_NO_SITE),echo 'Nodes and routers cannot start because $(WHY_NO_SITE).')
+	@echo 'To see failover and BGP too, run `sudo make demo` on a machine or a virtual machine with Debian (docs/demo.md).'
+	@$(MAKE) prerequisites-small lab-bin
+	@$(PART) 'build ironlb and the demo' scripts/images.sh dev '$(CACHE)/demo'
+	@scripts/with-lab.sh '$(BUILT)/demo' small
+
+demo-site: platform-site prerequisites-demo lab-bin
+	@$(PART) 'build ironlb and the demo' scripts/images.sh dev '$(CACHE)/demo' ironlb backend pause demo
+	@IRONLB_IMAGES='$(CACHE)/demo' scripts/with-lab.sh '$(CACHE)/demo/demo'
 
 prerequisites-demo:
 	@scripts/prerequisites.sh demo
 	@scripts/machine.sh
 
 demo-down: root ## remove the cluster of `make demo KEEP=1`
-	@[[ ! -e $(CACHE)/demo/demo ]] || $(CACHE)/demo/demo down
+	@[[ ! -e '$(CACHE)/demo/demo' ]] || '$(CACHE)/demo/demo' down
 
 .PHONY: demo-recording
-demo-recording: root ## run the demo, and write its recording for the README; use an idle machine
+demo-recording: platform ## run the demo, and write its recording for the README; use an idle machine
 	@scripts/prerequisites.sh recording
 	@scripts/record-demo.py docs/pictures/demo.svg make demo KEEP=
 
 # --- benchmarks and releases ------------------------------------------------------------------------------------------------
 
 .PHONY: bench image deny
-bench: prerequisites prerequisites-image ## run the benchmarks and compare them with their limits
+bench: prerequisites prerequisites-rest prerequisites-image ## run the benchmarks and compare them with their limits
 	@$(PART) 'benchmarks' scripts/bench.sh
 
 # Not `?=`, because other projects set ARCH in the environment.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# machine.sh: checks that a site can run on this machine, before the long build.
+# machine.sh: checks that the kernel, the memory and the disk can hold a site, before the long build.
 # Lists all that is missing. Needs root, and the packages of scripts/prerequisites.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -18,15 +18,6 @@ needs() {
     [[ -z $output ]] || printf '  %s\n' "${output%%$'\n'*}" >&2
 }
 
-needs 'namespaces of its own. Use a machine or a virtual machine, not a chroot or a container without privileges.' true
-# Without namespaces, all other checks would fail too.
-((status == 0)) || exit 1
-
-needs 'control groups that root can write. Mount them on /sys/fs/cgroup.' 'grep -qE " cgroup2? rw" /proc/mounts'
-# With version 2, a group with processes cannot pass its controllers on. Only the machine's top group is exempt, and it has no cgroup.type.
-if [[ -e /sys/fs/cgroup/cgroup.type ]] && grep -q . /sys/fs/cgroup/cgroup.procs; then
-    lacks 'the top control group of version 2, but this is a container. Use a machine or a virtual machine.'
-fi
 needs 'the kernel module overlay.' 'cd /run; mkdir upper work; mount -t overlay -o lowerdir=/var/lib,upperdir=upper,workdir=work none /var/lib'
 needs 'the kernel modules bridge and veth.' 'ip link add br0 type bridge; ip link add type veth'
 needs 'IPv6 in the kernel. Boot without ipv6.disable=1.' 'ip address add fd00::1/64 dev lo'
@@ -58,4 +49,5 @@ fi
 if grep -qsE '(^|/)(zebra|bgpd|bfdd) \(enforce\)' /sys/kernel/security/apparmor/profiles; then
     echo 'machine: AppArmor confines FRR, so the routers of the lab may not start. See "If the demo fails" in docs/demo.md.' >&2
 fi
+((status == 0)) || echo 'machine: `make demo-small` and `make test-small` need no site.' >&2
 exit "$status"

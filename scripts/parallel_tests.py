@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""parallel_tests.py [--suite NAME] [--shard I/N] [DIRECTORY...]: runs the test programs of the packages below these directories at the same time.
+"""parallel_tests.py [OPTION...] [DIRECTORY...]: runs the test programs of the packages below these directories at the same time.
 
 Without a directory: all test programs, and the doc tests. One program with a lab site runs for each processor, from two to four. They often wait for
 Kubernetes, so the other programs run beside them. PROGRAMS says how many of those; the default is half the number of processors.
@@ -9,6 +9,8 @@ each test once.
 
 --shard I/N runs every Nth program, beginning with number I. So the shards 1/N to N/N together run each program once. The programs with
 sites come first, so they get different shards.
+
+--unprivileged REASON leaves out the tests that need root, and names them in the last lines with the reason.
 
 `cargo test` leaves out the programs with `test = false`, which need root or the lab. This script runs them too.
 
@@ -23,6 +25,7 @@ import argparse
 import json
 import os
 import re
+import socket
 import subprocess
 import sys
 import tempfile
@@ -55,6 +58,16 @@ LONG_TESTS = {
 # The programs that start only an API server. With a low priority on a busy machine, that server ends requests with a timeout.
 API_SERVERS = ["lagging", "real"]
 
+# The programs of the short suite that need root, and what they test.
+PRIVILEGED = {
+    "main_paths": "a cluster with allocation, Layer 2 failover, a drain and BGP",
+    "namespace": "ARP and NDP with real sockets",
+    "kernel_rules": "the nftables rules in the kernel",
+    "instruments": "the measuring tools of the lab",
+}
+# The tests that need the address ::1, which many containers lack.
+IPV6_TESTS = ["ipv6_session_comes_up_without_a_configured_source", "session_comes_up_over_ipv6"]
+
 # An attribute such as `#[test]`, `#[tokio::test]`, `#[cfg(test)]` or `#[path = "../tests/a.rs"]`.
 TEST_ATTRIBUTE = re.compile(r"#!?\[[^\]]*test")
 MODULE = re.compile(r"\bmod \w+;")
@@ -80,14 +93,31 @@ def filters(name, suite):
     return {"all": [], "rest": texts, "short": [f"--skip={text}" for text in texts]}[suite]
 
 
-def run(program, directory, name, suite):
+def has_ipv6_loopback():
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return False
+    return True
+
+
+def print_left_out(reason, ipv6_tests):
+    print(f"\nThese test programs were left out, because {reason or 'they need root'}:")
+    for name, subject in PRIVILEGED.items():
+        print(f"  {name}: {subject}")
+    if ipv6_tests:
+        print(f"These tests were left out, because this machine lacks the address ::1: {', '.join(ipv6_tests)}")
+    print("To run them, use `sudo make test` on a machine or a virtual machine with Debian.")
+
+
+def run(program, directory, name, arguments):
     # Property tests use all processors. The sites come first, because they take longest.
     priority = [] if name in SITES + API_SERVERS else ["nice"]
     # Four sites run more than 50 Go programs. With one running thread each, a site needs 7 % less CPU time (measured on 2 cores).
     environment = {"GOMAXPROCS": "1", **os.environ, "CARGO_MANIFEST_DIR": directory, "CARGO": "cargo"}
     # Tests connect only to this machine.
     environment = {key: value for key, value in environment.items() if not key.lower().endswith("_proxy")}
-    return capture([*priority, TIME_LIMIT, program, *filters(name, suite)], cwd=directory, env=environment)
+    return capture([*priority, TIME_LIMIT, program, *arguments], cwd=directory, env=environment)
 
 
 def run_doc_tests():
@@ -163,10 +193,15 @@ def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--suite", choices=["short", "rest", "all"], default="all")
     parser.add_argument("--shard", type=shard, default="1/1")
+    parser.add_argument("--unprivileged")
     parser.add_argument("directories", nargs="*")
     arguments = parser.parse_args()
     wanted, (number, total) = arguments.directories, arguments.shard
     programs = [program for program in all_programs() if has_tests(program) and is_wanted(program, arguments.suite, wanted)]
+    is_unprivileged = arguments.unprivileged is not None
+    if is_unprivileged:
+        programs = [program for program in programs if program.name not in PRIVILEGED]
+    skipped = IPV6_TESTS if is_unprivileged and not has_ipv6_loopback() else []
     programs = sorted(programs, key=order)[number - 1 :: total]
     executables = build(programs)
     output, failed, scenarios = [], [], []
@@ -177,7 +212,8 @@ def main():
         runs = {}
         for program in programs:
             pool = sites if program.name in in_slots else others
-            future = pool.submit(run, executables[program.source], str(program.package), program.name, arguments.suite)
+            selection = filters(program.name, arguments.suite) + [f"--skip={name}" for name in skipped]
+            future = pool.submit(run, executables[program.source], str(program.package), program.name, selection)
             runs[future] = f"{program.package.name} {program.name}"
         if not wanted and number == total and arguments.suite != "rest":
             runs[others.submit(run_doc_tests)] = "doc tests"
@@ -200,6 +236,8 @@ def main():
     results = [tuple(map(int, counts)) for text in output for counts in COUNTS.findall(text)]
     passed, broken, ignored = (sum(column) for column in zip(*results)) if results else (0, 0, 0)
     print(f"{passed} passed, {broken} failed, {ignored} ignored in {len(results)} runs; failed: {', '.join(failed) or 'none'}")
+    if is_unprivileged:
+        print_left_out(arguments.unprivileged, skipped)
     sys.exit(bool(failed or broken or ignored or not passed))
 
 

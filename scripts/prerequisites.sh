@@ -7,9 +7,10 @@
 #   unpack what scripts/programs.sh needs
 #   pip    pip, with which scripts/programs.sh gets a conda client
 #   go     any Go, with which scripts/go.sh downloads modules and a newer Go
-#   site   installs nothing, and refuses a distribution or an architecture on which no site can run
+#   small  what `make demo` and `make test` need on a machine without a site
 #   demo   all that `make demo` needs, and no more
-#   lab    network tools and routing daemons for a site with a real Kubernetes, and for its tests
+#   lab    network tools and FRR for a site with a real Kubernetes, and for `make test`
+#   rest   the other routing daemons and Prometheus, for `make test-rest`
 #   fuzz   a C++ compiler
 #   recording  the program that records the demo
 #   publish  the clients of registries and of GitHub
@@ -17,6 +18,11 @@
 #
 # The script never removes a package. If a new package would replace an installed one, the script reports this.
 set -euo pipefail
+# First, because the bash 3.2 of macOS cannot run the rest.
+if [[ $(uname -s) != Linux ]]; then
+    echo 'prerequisites: ironlb builds only on Linux. Use a virtual machine, or build the image with `docker build` (docs/kind.md).' >&2
+    exit 1
+fi
 cd "$(dirname "$0")/.."
 export PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 # apt-get survives Ctrl-C while it installs. It also gets no standard input here, because it would read the key itself.
@@ -38,6 +44,9 @@ image_needs=(musl-gcc=musl-tools)
 fuzz_needs=('g++=g++')
 pip_needs=(pip3=python3-pip)
 unpack_needs=(/etc/ssl/certs/ca-certificates.crt=ca-certificates python3=python3 zstd=zstd bzip2=bzip2)
+# What the build and scripts/programs.sh need. They are in one list, so that a user without root gets one command for all of them.
+small_needs=("${build_needs[@]}" "${unpack_needs[@]}" /bin/kill=procps)
+command -v micromamba >/dev/null || small_needs+=("${pip_needs[@]}")
 site_needs=(
     ip=iproute2 bridge=iproute2 nft=nftables iptables=iptables
     containerd=containerd runc=runc /usr/lib/cni/bridge=containernetworking-plugins
@@ -47,8 +56,8 @@ site_needs=(
 lab_needs=(
     "${site_needs[@]}"
     conntrack=conntrack tcpdump=tcpdump arping=iputils-arping ping=iputils-ping ndisc6=ndisc6 ps=procps
-    bird=bird2 gobgpd=gobgpd bgpctl=openbgpd prometheus=prometheus promtool=prometheus
 )
+rest_needs=(bird=bird2 gobgpd=gobgpd bgpctl=openbgpd prometheus=prometheus promtool=prometheus)
 # The guest of scripts/guest.sh runs the programs of this machine, also its systemd.
 kernel_needs=(qemu-system-x86_64=qemu-system-x86 depmod=kmod ipset=ipset /lib/systemd/systemd=systemd xz=xz-utils)
 # The lab starts these programs itself, so the services of their packages need not run on this machine.
@@ -56,7 +65,6 @@ services=(containerd frr bird gobgpd openbgpd prometheus)
 # Those of them that did not exist before this script ran.
 ours=()
 policy=/usr/sbin/policy-rc.d
-other_ways='use a virtual machine with Debian for amd64, or try ironlb on kind (docs/kind.md)'
 
 # The Rust version that the workspace needs.
 rust_wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
@@ -98,6 +106,22 @@ missing_packages() {
     done | sort -u
 }
 
+# Fails with the command of another distribution. The names are right for the tools of the build.
+advise_without_apt() {
+    local names="$*" run='packages are missing. Run this command, then run make again:'
+    # Each distribution has its certificates in another file.
+    names=${names/ca-certificates/}
+    [[ -n $names ]] || return 0
+    if command -v pacman >/dev/null; then
+        fail "$run" "sudo pacman -S --needed $(sed 's/libc6-dev/glibc/; s/python3/python/g; s/procps/procps-ng/' <<<"$names")"
+    elif command -v dnf >/dev/null; then
+        fail "$run" "sudo dnf install ${names/libc6-dev/glibc-devel}"
+    elif command -v zypper >/dev/null; then
+        fail "$run" "sudo zypper install ${names/libc6-dev/glibc-devel}"
+    fi
+    fail "packages are missing, and this is not Debian: $names" "install the contents of these Debian packages, then run make again"
+}
+
 # Installs missing packages, but does not start their services, now or at the next boot. Services that exist already
 # stay as they are.
 debian_packages() {
@@ -105,10 +129,12 @@ debian_packages() {
     mapfile -t missing < <(missing_packages "$@")
     ((${#missing[@]})) || return 0
 
-    command -v apt-get >/dev/null || fail "packages are missing, and this is not Debian: ${missing[*]}" \
-        "install the contents of these Debian packages, then run make again"
-    [[ $(id -u) == 0 ]] || fail "missing Debian packages: ${missing[*]}" \
-        "run as root, or install them: sudo apt-get install ${missing[*]}"
+    if ! command -v apt-get >/dev/null; then
+        advise_without_apt "${missing[@]}"
+        return
+    fi
+    [[ $(id -u) == 0 ]] || fail 'packages are missing, and only root can install them. Run this command, then run make again:' \
+        "sudo sh -c 'apt-get update && apt-get install --yes --no-install-recommends ${missing[*]}'"
 
     say "installing Debian packages: ${missing[*]}"
     for service in "${services[@]}"; do
@@ -153,13 +179,14 @@ rust() {
     if ! rust_present; then
         local how="get Rust $rust_wanted or newer from https://rustup.rs (curl https://sh.rustup.rs -sSf | sh), then run make again"
         if command -v rustup >/dev/null; then
-            say "updating Rust by rustup (need $rust_wanted)"
-            quietly rustup toolchain install stable --profile minimal --component clippy --component rustfmt \
-                && quietly rustup default stable || fail "rustup could not install Rust $rust_wanted; is there a network?" "$how"
+            say "installing Rust $rust_wanted by rustup, only for this clone"
+            # An override belongs to this directory, so the user's default toolchain stays as it is.
+            quietly rustup toolchain install "$rust_wanted" --profile minimal --component clippy,rustfmt --no-self-update \
+                && quietly rustup override set "$rust_wanted" || fail "rustup could not install Rust $rust_wanted; is there a network?" "$how"
         else
             install_rustup || fail "Rust $rust_wanted is missing and could not be downloaded" "$how"
         fi
-        rust_present || fail "Rust is still missing or older than $rust_wanted" "$how"
+        rust_present || fail "Rust is still missing or older than $rust_wanted${RUSTUP_TOOLCHAIN:+; unset RUSTUP_TOOLCHAIN}" "$how"
     fi
 }
 
@@ -209,7 +236,7 @@ announce_demo() {
     local packages
     packages=$(missing_packages "$@" | xargs)
     [[ -z $packages && -e $cache/demo/demo ]] && rust_present && return 0
-    echo 'The first `make demo` needs 7 to 10 minutes on two cores. It adds this to the machine:'
+    echo 'The first `make demo` needs 7 to 13 minutes on two cores. It adds this to the machine:'
     [[ -z $packages ]] || echo "  - Debian packages, without starting their services: $packages"
     rust_present || echo "  - Rust, by rustup, in ${CARGO_HOME:-$HOME/.cargo} and ${RUSTUP_HOME:-$HOME/.rustup}"
     echo "  - Kubernetes, etcd and Helm from conda-forge (a download of 170 MB), in $cache"
@@ -257,17 +284,12 @@ unpack)
 pip)
     debian_packages "${pip_needs[@]}"
     ;;
-site)
-    # The lab uses Debian's paths, such as /usr/lib/frr.
-    grep -qsE '^ID(_LIKE)?=.*(debian|ubuntu)' /etc/os-release || fail 'the lab needs Debian or Ubuntu' "$other_ways"
-    # Their nftables and kernels lack features that the speaker uses.
-    ! grep -qsE '^(VERSION|UBUNTU|DEBIAN)_CODENAME=(buster|bullseye|bionic|focal)$' /etc/os-release || fail 'the lab needs Debian 12, Ubuntu 22.04, or later' "$other_ways"
-    # The default version of Kubernetes is a download for amd64. scripts/programs.sh judges the other versions.
-    [[ $(uname -m) == x86_64 || -n ${KUBERNETES:-} ]] || fail "the lab needs amd64, and this machine is $(uname -m)" "$other_ways"
+small)
+    debian_packages "${small_needs[@]}"
+    rust
     ;;
 demo)
-    demo_needs=("${build_needs[@]}" "${unpack_needs[@]}" "${site_needs[@]}")
-    command -v micromamba >/dev/null || demo_needs+=("${pip_needs[@]}")
+    demo_needs=("${small_needs[@]}" "${site_needs[@]}")
     announce_demo "${demo_needs[@]}"
     debian_packages "${demo_needs[@]}"
     rust
@@ -296,6 +318,9 @@ recording)
     ;;
 lab)
     debian_packages "${lab_needs[@]}"
+    ;;
+rest)
+    debian_packages "${lab_needs[@]}" "${rest_needs[@]}"
     ;;
 *)
     fail "usage: prerequisites.sh GROUP; the groups are listed at the top of this script"

@@ -9,6 +9,7 @@ fail() { echo "$1" >&2 && exit 1; }
 
 uname -srv
 grep '^cgroup2 /sys/fs/cgroup .*nsdelegate' /proc/mounts
+IRONLB_REQUIRE_SITE=1 scripts/platform.sh
 scripts/machine.sh
 [[ ! -e /proc/sys/net/bridge ]] || fail 'br_netfilter is loaded before the site, so this test cannot see what the lab changes'
 "$1/kernel" power-cut
@@ -26,6 +27,6 @@ systemctl daemon-reload
 ! compgen -G '/sys/fs/cgroup/ironlb*' || fail 'these control groups remain after the site'
 
 # A container sees its own control group as the top group.
-refusal=$(unshare --cgroup --mount sh -c 'umount /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && scripts/machine.sh' 2>&1) || true
+refusal=$(unshare --cgroup --mount sh -c 'umount /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && scripts/platform.sh' 2>&1) || true
 [[ $refusal == *'this is a container'* ]] || fail "a container is not refused: $refusal"
 echo 'cgroup v2: a node lost its power and returned, the address answered, and no control group remains'

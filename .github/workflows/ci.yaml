@@ -34,7 +34,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # One shard for each of SITES in scripts/parallel_tests.py. With any other number, the shards still run every test.
+        # About one shard for each of SITES in scripts/parallel_tests.py. With any number, the shards still run every test.
         shard: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -42,7 +42,7 @@ jobs:
           persist-credentials: false
       - run: make toolchain
       # With the runner's HOME and PATH, root finds the runner's Rust.
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" make test-all "SHARD=$((INDEX + 1))/$TOTAL"
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" IRONLB_REQUIRE_SITE=1 make test-all "SHARD=$((INDEX + 1))/$TOTAL"
         env:
           INDEX: ${{ strategy.job-index }}
           TOTAL: ${{ strategy.job-total }}

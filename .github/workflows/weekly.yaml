@@ -79,7 +79,7 @@ jobs:
           sudo apt-get update
           sudo apt-get remove --yes containerd.io
           sudo apt-get install --yes 'containerd=1.7*'
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" make test-all "KUBERNETES=$KUBERNETES" "PROPTEST_RNG_SEED=$GITHUB_RUN_ID"
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" IRONLB_REQUIRE_SITE=1 make test-all "KUBERNETES=$KUBERNETES" "PROPTEST_RNG_SEED=$GITHUB_RUN_ID"
         env:
           KUBERNETES: ${{ matrix.kubernetes }}
 
