@@ -15,18 +15,18 @@ use super::trust::Trust;
 use super::worth_pings::WorthPings;
 use crate::RuleInputs;
 
-/// The shortest time between two pings of a node that answers. Chosen: five nodes fit into [`AT_REST`].
+/// The shortest time between two pings of a node that answers. Chosen: five nodes fit into [`MIN_NEW_PING_INTERVAL`].
 const PERIOD: Duration = Duration::from_millis(250);
 
 /// The time for a reply before the ping is repeated. A later reply counts too. Chosen: far more than between racks.
 const REPLY_WITHIN: Duration = Duration::from_millis(100);
 
 /// The shortest time between two pings of this speaker that are no repetitions: 20 a second.
-const AT_REST: Duration = Duration::from_millis(50);
+const MIN_NEW_PING_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The shortest time between any two pings of this speaker: 100 a second. At rest, a node gets no more than that from
 /// all speakers together.
-const EVER: Duration = Duration::from_millis(10);
+const MIN_PING_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Lost pings double the period at most this many times. Chosen: a ping every 4 s, and a verdict after 48 pings, in 5 s.
 const MAX_DOUBLINGS: u32 = 4;
@@ -231,9 +231,9 @@ impl PingedNodes {
     pub(super) fn next_ping(&mut self, now: Timestamp) -> Option<IpAddr> {
         let due = self.nodes.values_mut().filter(|one| one.due_at(self.pause).is_some_and(|at| at <= now));
         let pinged = due.min_by_key(|one| (!one.awaits_reply(), one.ping_at))?;
-        self.pause.for_all = now + EVER;
+        self.pause.for_all = now + MIN_PING_INTERVAL;
         if !pinged.awaits_reply() {
-            self.pause.for_new = now + AT_REST;
+            self.pause.for_new = now + MIN_NEW_PING_INTERVAL;
         }
         pinged.ping(now);
         Some(pinged.address)
@@ -258,6 +258,6 @@ impl RuleInputs<'_> {
     }
 
     fn ping_period(&self) -> Duration {
-        PERIOD.max(EVER.saturating_mul(u32::try_from(self.pinging_speakers().count()).unwrap_or(u32::MAX)))
+        PERIOD.max(MIN_PING_INTERVAL.saturating_mul(u32::try_from(self.pinging_speakers().count()).unwrap_or(u32::MAX)))
     }
 }

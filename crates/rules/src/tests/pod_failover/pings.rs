@@ -88,7 +88,7 @@ fn a_node_that_has_never_answered_is_not_covered() {
 }
 
 #[test]
-fn a_verdict_ends_after_two_minutes_in_which_the_node_is_known_to_be_ready() {
+fn an_outage_ends_after_two_minutes_in_which_the_node_is_known_to_be_ready() {
     type Row = (&'static str, fn(&mut Failure), Option<Outage>);
     let rows: [Row; 3] = [
         ("a filter", |_| {}, None),
@@ -176,10 +176,10 @@ fn a_stale_speaker_gives_way_to_kube_proxy() {
 }
 
 #[test]
-fn a_rate_limit_causes_few_verdicts_and_has_room_for_other_pings() {
+fn a_rate_limit_causes_few_false_deaths_and_has_room_for_other_pings() {
     // A token bucket as in nftables, with a burst of 5. A reply costs a second.
     let (mut failure, mut credit) = (covered(3), 5000);
-    let (mut verdicts, mut without_room) = (0, 0);
+    let (mut false_deaths, mut without_room) = (0, 0);
     for _ in 0..6000 {
         credit = 5000.min(credit + 100);
         failure.silence(&[2]);
@@ -189,14 +189,17 @@ fn a_rate_limit_causes_few_verdicts_and_has_room_for_other_pings() {
         if credit >= 1000 && failure.pings.iter().any(|(_, to)| *to == node_address(2)) {
             credit -= 1000;
         }
-        verdicts += usize::from(failure.dead.take_new_death());
+        false_deaths += usize::from(failure.dead.take_new_death());
         without_room += usize::from(credit < 1000);
     }
-    assert!(verdicts <= 4 && without_room < 600, "{verdicts} verdicts, no room in {without_room} of 6000 steps");
+    assert!(
+        false_deaths <= 4 && without_room < 600,
+        "{false_deaths} false deaths, no room in {without_room} of 6000 steps"
+    );
 }
 
 #[test]
-fn a_stall_causes_no_verdict() {
+fn a_stall_causes_no_false_death() {
     let mut failure = covered(3);
     failure.now = failure.now + Duration::from_mins(1);
     assert_eq!((failure.after(1000), failure.dead.take_new_death()), (None, false));

@@ -219,7 +219,7 @@ fn run(history: Vec<(Event, u64)>, bug: Bug) -> Result<(), TestCaseError> {
 
 proptest! {
     #[test]
-    fn a_node_that_answers_gets_no_reset_and_each_verdict_ends(history in history()) {
+    fn a_node_that_answers_gets_no_reset_and_each_outage_ends(history in history()) {
         run(history, Bug::None)?;
     }
 }
