@@ -1,6 +1,6 @@
 //! Which nodes are dead together with their pods, and for how long.
 //!
-//! Each node without hellos belongs to one of two detectors, `probes.rs` or `pings.rs`. This file joins their verdicts.
+//! Each node without hellos belongs to one of two detectors, `probes.rs` or `pings.rs`. This file joins their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use ironlb_model::{IpFamily, Outage, Port, Rules, Timestamp};
 
 /// A pod that sends no reply for this long confirms the missing pings of its node. Chosen: a DNS client waits that long
-/// (`resolv.conf`), so no query that a healthy pod got before the verdict loses its reply.
+/// (`resolv.conf`), so no query that a healthy pod got before its node counted as dead loses its reply.
 const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
 
 /// The dead pods in the loaded rules.

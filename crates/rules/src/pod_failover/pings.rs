@@ -15,27 +15,29 @@ use super::trust::Trust;
 use super::worth_pings::WorthPings;
 use crate::RuleInputs;
 
-/// The shortest time between two pings of a node that answers. Chosen: five nodes fit into [`MIN_NEW_PING_INTERVAL`].
+/// The shortest time between two pings of a node that answers. Chosen: [`MIN_NEW_PING_INTERVAL`] allows this rate
+/// for up to five nodes.
 const PERIOD: Duration = Duration::from_millis(250);
 
 /// The time for a reply before the ping is repeated. A later reply counts too. Chosen: far more than between racks.
 const REPLY_WITHIN: Duration = Duration::from_millis(100);
 
-/// The shortest time between two pings of this speaker that are no repetitions: 20 a second.
+/// The shortest time between two pings of this speaker that are not retries: 20 a second.
 const MIN_NEW_PING_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The shortest time between any two pings of this speaker: 100 a second. At rest, a node gets no more than that from
-/// all speakers together.
+/// The shortest time between any two pings of this speaker: 100 a second. While no ping is lost, this is also the most
+/// that one node gets from all speakers together.
 const MIN_PING_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Lost pings double the period at most this many times. Chosen: a ping every 4 s, and a verdict after 48 pings, in 5 s.
+/// Lost pings double the period at most this many times. Chosen: a node then gets a ping every 4 s, and counts as dead
+/// after 48 unanswered pings, which take 5 s.
 const MAX_DOUBLINGS: u32 = 4;
 
 /// A doubled period is halved after this time without a lost ping. Chosen: the pings then seldom reach a rate limit.
 const HALVED_AFTER: Duration = Duration::from_mins(2);
 
-/// A verdict ends after this time in which Kubernetes has contradicted it. Chosen: twice the time in which a dead node
-/// becomes NotReady.
+/// A silent node stops counting as dead if its Node stays Ready for this long, because a firewall probably drops the
+/// pings. Chosen: twice the time in which a dead node becomes NotReady.
 const GIVEN_UP_AFTER: Duration = Duration::from_mins(2);
 
 /// What this speaker knows about the pings of one node.
@@ -53,7 +55,8 @@ struct Pinged {
     is_covered: Option<bool>,
     /// The doublings at the last loss, and its time.
     last_loss: (u32, Timestamp),
-    /// Set while there is a verdict, and current watches show the Node as Ready.
+    /// When this speaker stops avoiding the node. Set only during an outage, while current watches show the Node as
+    /// Ready.
     given_up_at: Option<Timestamp>,
 }
 
@@ -82,8 +85,8 @@ impl Pinged {
         }
     }
 
-    /// How often the period and the missing replies of a verdict are doubled. So a rate limit or a lossy link causes
-    /// few verdicts, and the rate limit has room for the pings of others.
+    /// How many times the period and the number of pings that a dead node must miss are doubled. So a rate limit or a
+    /// lossy link seldom makes a node look dead, and the rate limit has room for the pings of others.
     fn doublings(&self, now: Timestamp) -> u32 {
         let (count, at) = self.last_loss;
         count.saturating_sub(u32::try_from(now.since(at).as_secs() / HALVED_AFTER.as_secs()).unwrap_or(u32::MAX))
@@ -94,7 +97,8 @@ impl Pinged {
         self.last_loss = (MAX_DOUBLINGS.min(self.doublings(now) + 1), now);
     }
 
-    /// Returns true if the verdict must end. The node is then not covered.
+    /// True if the Node has stayed Ready for [`GIVEN_UP_AFTER`] of an outage. The node then counts as one that has
+    /// never answered.
     fn give_up(&mut self, is_contradicted: bool, now: Timestamp) -> bool {
         self.given_up_at = is_contradicted.then(|| self.given_up_at.unwrap_or(now + GIVEN_UP_AFTER));
         let must_end = self.given_up_at.take_if(|at| *at <= now).is_some();
@@ -158,7 +162,7 @@ impl Pinged {
     }
 }
 
-/// The earliest time for any ping, and for one that is no repetition.
+/// The earliest time for any ping, and for one that is not a retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct Pause {
     for_all: Timestamp,

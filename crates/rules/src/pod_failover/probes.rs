@@ -137,7 +137,7 @@ pub(super) struct ProbedNodes {
     nodes: BTreeMap<NodeName, Probed>,
     /// The last hello of each lost node, whether it is a suspect or not.
     lost: BTreeMap<NodeName, u64>,
-    /// The lost nodes that have answered since that hello. Membership does not correct its verdict about them.
+    /// The lost nodes that have answered since that hello. Membership still lists them as lost.
     answered: BTreeSet<NodeName>,
     /// The lost nodes that have answered for [`WATCHED_FOR`].
     watched: BTreeSet<NodeName>,

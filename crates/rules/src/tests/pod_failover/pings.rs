@@ -126,7 +126,7 @@ fn pings_avoid_at_most_half_of_the_nodes_of_a_service() {
     failure.put_slices("default", "s0", vec![web(1..3)]);
     failure.lose(1, "eth0", 1, true);
     failure.silence(&[1, 2]);
-    assert_eq!(failure.avoided_after(2000), names(&[1]), "a filter does not cancel the verdict of hellos");
+    assert_eq!(failure.avoided_after(2000), names(&[1]), "a filter does not hide a death that hellos show");
 }
 
 #[test]

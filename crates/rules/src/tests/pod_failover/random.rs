@@ -211,7 +211,7 @@ fn run(history: Vec<(Event, u64)>, bug: Bug) -> Result<(), TestCaseError> {
 
     NODES.for_each(|node| run.apply(Event::Boots(node)));
     run.run_for(75_000)?;
-    prop_assert_eq!(&run.ports, &[], "a verdict has no end");
+    prop_assert_eq!(&run.ports, &[], "an outage has no end");
     run.run_for(300_000)?;
     prop_assert_eq!((run.failure.dead.probe_at(), run.failure.dead.update_at()), (None, None));
     Ok(())
