@@ -888,5 +888,7 @@ fn a_correct_migration_from_openelb_has_no_error_and_names_the_next_step() {
         let mut orphaned = facts(&with_session(&json!({"state": "IDLE", "bfd": null})));
         orphaned.installation.openelb_pods.insert(node.into(), "openelb-system/speaker".to_owned());
         assert_step(&orphaned, expected, "one at a time");
+        orphaned.installation.controller = None;
+        assert_step(&orphaned, "Warning OpenElbRunning", "install ironlb");
     }
 }

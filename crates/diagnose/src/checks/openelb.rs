@@ -22,10 +22,13 @@ enum Step {
 
 impl Step {
     fn next(snapshot: &Snapshot, ironlb: &Installation) -> Option<Self> {
-        if snapshot.openelb.is_empty() {
-            (snapshot.late_openelb.is_empty() && !ironlb.openelb_pods.is_empty()).then_some(Self::DeletePods)
+        let has_only_pods = snapshot.openelb.is_empty();
+        if has_only_pods && (ironlb.openelb_pods.is_empty() || !snapshot.late_openelb.is_empty()) {
+            None
         } else if ironlb.controller.is_none() && ironlb.has(&[Part::Controller]) {
             Some(Self::Install)
+        } else if has_only_pods {
+            Some(Self::DeletePods)
         } else {
             Some(Self::RemoveWorkloads)
         }
@@ -40,8 +43,8 @@ impl Step {
                 "Review any other findings. Then remove OpenELB in the order of step 3 of the guide, but keep its CRDs."
             }
             Self::DeletePods => {
-                "ironlb has taken over. Delete OpenELB's remaining pods one at a time (step 3 of the guide), and run \
-                 `ironlb doctor` again."
+                "ironlb has taken over. Delete OpenELB's remaining pods one at a time (step 3 of the guide). Then \
+                 verify the migration, and remove the rest of OpenELB (step 4)."
             }
         }
     }
@@ -76,7 +79,7 @@ pub(super) fn adapt_to_migration(snapshot: &Snapshot, ironlb: &Installation, fou
     }
 
     let mut objects = snapshot.openelb.clone();
-    if step == Step::DeletePods {
+    if objects.is_empty() {
         objects.extend(ironlb.openelb_pods.values().map(|pod| format!("Pod {pod}")));
     } else {
         check_sessions(snapshot, found);
