@@ -131,11 +131,13 @@ reasons! {
         SpeakerNotReady: Error, "The node's speaker is not reporting. It is starting, has exited, or cannot reach the \
              API server.",
             "Check the node's `ironlb-speaker` pod and its logs. Verify that the node is running and can reach the API \
-             server. If the node should not run a speaker, run `kubectl delete speaker NODE`.",
+             server, for which the speaker needs the node's default route. If the node should not run a speaker, run \
+             `kubectl delete speaker NODE`.",
             "troubleshooting.md#speakers";
         ApiServerUnreachable: Error, "A speaker cannot reach the API server, so it serves its addresses from cached \
              objects.",
-            "Restore the connection from the node to the API server. Check its firewall, its routes and the switch.";
+            "Restore the connection from the node to the API server. Check its default route, which the speaker \
+             needs even if the kubelet does not. Then check its firewall and the switch.";
         ClockSkew: Warning, "The clock of a node differs from that of the API server. ironlb works, but the times in \
              its conditions and logs are wrong.",
             "Start a time service on the node, such as chrony or systemd-timesyncd.";
