@@ -215,8 +215,7 @@ impl Report {
         match error {
             Some(error) => self.set_trouble(&format_args!("the connection to the peer was lost: {error}")),
             None => self.set_trouble(
-                &"the peer accepted the connection and closed it; check that the router has this node as a neighbor, \
-                  and is not backing off after an error",
+                &"the peer accepted the connection and closed it, as it does for an unknown or disabled neighbor",
             ),
         }
         self.status.trouble_kind = SessionError::ConnectionClosed;

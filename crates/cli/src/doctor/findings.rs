@@ -96,7 +96,10 @@ impl Findings {
         }
 
         let mut ordered: Vec<_> = self.all.iter().collect();
-        ordered.sort_by_key(|((_, reason, ..), _)| reasons.iter().position(|one| one == reason));
+        // A finding with a fix of its own has more facts than one with the general fix of its reason.
+        ordered.sort_by_key(|((severity, reason, fix, _), _)| {
+            (reasons.iter().position(|one| one == reason), *severity, fix == reason.fix())
+        });
         ordered
     }
 

@@ -477,7 +477,10 @@ fn absent_router_is_a_warning_while_another_session_carries_its_routes() {
     };
     let only_standby = json!({"Eip routed": {"spec": {"bgp": {"peers": ["standby"]}}}});
     let far = json!({"BgpPeer standby": {"spec": {"conf": {"neighborAddress": "198.51.100.1"}}}});
+    let passive = json!({"BgpPeer standby": {"spec": {"transport": {"passiveMode": true}}},
+                         "BgpConf default": {"spec": {"listenPort": -1}}});
     assert_rows([
+        (standby("Timeout", "ipv4-unicast", passive), "Error BgpSessionDown"),
         (standby("ConnectionRefused", "ipv4-unicast", json!({})), "Warning BgpSessionDown"),
         (standby("Timeout", "ipv4-unicast", json!({})), "Warning BgpSessionDown"),
         (standby("BadPeerAs", "ipv4-unicast", json!({})), "Error BgpSessionDown"),

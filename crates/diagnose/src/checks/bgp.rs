@@ -113,7 +113,7 @@ fn check_session(
 
     let down = DownSession { snapshot, report, session, peering };
     let (severity, mut fixes) = (down.severity(), down.fixes());
-    if severity == Severity::Warning {
+    if severity == Severity::Warning && !down.router_serves_others() {
         fixes.insert(0, "Another session carries the same routes, so no action is needed if this router is a standby.");
     }
     let finding = ObjectFinding::new(Reason::BgpSessionDown.name(), object, down.facts(why));

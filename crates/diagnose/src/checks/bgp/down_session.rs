@@ -23,6 +23,9 @@ const ADD_NEIGHBOR: &str = "Check that the router has the node's source address 
 
 const CHECK_ADDRESS: &str = "Check `spec.conf.neighborAddress` of the BgpPeer, and that the router is up.";
 
+const PASSIVE: &str = "The node waits for the router to connect, but does not listen. Remove \
+    `spec.transport.passiveMode` from the BgpPeer, or set `spec.listenPort` of the BgpConf.";
+
 pub(super) struct DownSession<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) report: &'a SpeakerReport,
@@ -49,6 +52,9 @@ impl DownSession<'_> {
 
     /// The likeliest fix is first.
     pub(super) fn fixes(&self) -> Vec<&'static str> {
+        if self.waits_without_listener() {
+            return vec![PASSIVE];
+        }
         let only = match self.session.error {
             SessionError::Unreachable | SessionError::Timeout => return self.fixes_for_silence(),
             SessionError::ConnectionRefused | SessionError::ConnectionClosed => return self.fixes_for_refusal(),
@@ -84,7 +90,8 @@ impl DownSession<'_> {
     pub(super) fn severity(&self) -> Severity {
         use SessionError::*;
         let is_away = matches!(self.session.error, Unreachable | Timeout | ConnectionRefused | AdministrativeShutdown);
-        if is_away && !self.is_ttl_too_low() && self.is_redundant() { Severity::Warning } else { Severity::Error }
+        let is_misconfigured = self.is_ttl_too_low() || self.waits_without_listener();
+        if is_away && !is_misconfigured && self.is_redundant() { Severity::Warning } else { Severity::Error }
     }
 
     /// True if the node's established sessions carry each Eip and family that this one would carry.
@@ -132,7 +139,7 @@ impl DownSession<'_> {
         } else {
             fixes.push("If the router expects a password, give the BgpPeer one.");
         }
-        fixes.push("Check that no firewall drops TCP to the router's port.");
+        fixes.push("Check the node's link, and that no firewall drops TCP to the router's port.");
         if !self.peering.is_some_and(|peering| matches!(peering.distance, Distance::Security(_))) {
             fixes.push("If the router has TTL security (GTSM), set `spec.ttlSecurity`.");
         }
@@ -170,7 +177,7 @@ impl DownSession<'_> {
     }
 
     /// True if another node has a session with the same address, so that address is right and BGP runs there.
-    fn router_serves_others(&self) -> bool {
+    pub(super) fn router_serves_others(&self) -> bool {
         let peer = &self.session.peer;
         let is_one_router = self.peering.is_some_and(|peering| matches!(peering.neighbor, Neighbor::Address(_)));
         let mut reports = self.snapshot.speakers.values();
@@ -183,6 +190,12 @@ impl DownSession<'_> {
             matches!(peering.distance, Distance::Default | Distance::Security(1))
                 && is_behind_router(self.report, peering)
         })
+    }
+
+    fn waits_without_listener(&self) -> bool {
+        let mut configs = self.snapshot.bgp_confs.values().filter_map(|conf| conf.local_config.as_ref()).peekable();
+        let is_passive = self.peering.is_some_and(|peering| peering.passive);
+        is_passive && configs.peek().is_some() && configs.all(|config| config.listen_port.is_none())
     }
 
     fn is_ttl_too_low(&self) -> bool {
