@@ -58,37 +58,36 @@ impl ApiServer {
             fs::write(directory.join(file), kubeconfig(&directory, api, token).to_string())?;
         }
         let etcd = format!(
-            "--data-dir {0}/etcd --unsafe-no-fsync --logger zap --log-level error --listen-client-urls http://127.0.0.1:{client} \
+            "--data-dir etcd --unsafe-no-fsync --logger zap --log-level error --listen-client-urls http://127.0.0.1:{client} \
              --advertise-client-urls http://127.0.0.1:{client} --listen-peer-urls http://127.0.0.1:{peer} \
-             --initial-advertise-peer-urls http://127.0.0.1:{peer} --initial-cluster default=http://127.0.0.1:{peer}",
-            directory.display()
+             --initial-advertise-peer-urls http://127.0.0.1:{peer} --initial-cluster default=http://127.0.0.1:{peer}"
         );
         // Without an advertised address, the API server needs a default route.
         let apiserver = format!(
             "--etcd-servers http://127.0.0.1:{client} --bind-address 127.0.0.1 --secure-port {api} \
              --advertise-address 127.0.0.1 --endpoint-reconciler-type none \
              --service-cluster-ip-range 10.123.0.0/16 --authorization-mode RBAC \
-             --tls-cert-file {0}/server.crt --tls-private-key-file {0}/server.key --token-auth-file {0}/tokens.csv \
-             --service-account-issuer https://test --service-account-key-file {0}/token.pub \
-             --service-account-signing-key-file {0}/token.key --shutdown-delay-duration 0s {1}",
-            directory.display(),
+             --tls-cert-file server.crt --tls-private-key-file server.key --token-auth-file tokens.csv \
+             --service-account-issuer https://test --service-account-key-file token.pub \
+             --service-account-signing-key-file token.key --shutdown-delay-duration 0s {}",
             flags.join(" ")
         );
-        // Both run in a loop, so that they start again after a test killed them.
+        // Both run in a loop, so that they start again after a test killed them. Paths are arguments, because they can
+        // contain spaces.
         let script = format!(
             "set -m
-             (while :; do {etcd_program} {etcd} >>{directory}/etcd.log 2>&1 & echo $! >{directory}/etcd.pid; wait $!; sleep 1; done) & etcd=$!
-             (while :; do {apiserver_program} {apiserver} >>{directory}/apiserver.log 2>&1 & echo $! >{directory}/apiserver.pid; wait $!; sleep 1; done) & loop=$!
+             (while :; do \"$1\" {etcd} >>etcd.log 2>&1 & echo $! >etcd.pid; wait $!; sleep 1; done) & etcd=$!
+             (while :; do \"$2\" {apiserver} >>apiserver.log 2>&1 & echo $! >apiserver.pid; wait $!; sleep 1; done) & loop=$!
              cat >/dev/null
-             kill -9 -$loop -$etcd $(cat {directory}/apiserver.pid) 2>/dev/null
-             rm -rf {directory}",
-            etcd_program = etcd_program.display(),
-            apiserver_program = apiserver_program.display(),
-            directory = directory.display()
+             kill -9 -$loop -$etcd $(cat apiserver.pid) 2>/dev/null
+             rm -rf \"$3\""
         );
         let shell = Command::new("bash")
             .arg("-c")
             .arg(script)
+            .arg("bash")
+            .args([&etcd_program, &apiserver_program, &directory])
+            .current_dir(&directory)
             // Ctrl-C must not end the shell, which has to clean up.
             .process_group(0)
             .stdin(Stdio::piped())
@@ -295,7 +294,7 @@ fn program(name: &str) -> Result<PathBuf> {
     let directory = variable("IRONLB_LAB_BIN").or_else(|| Some(cache?.join("ironlb/bin/default")));
     let path = directory.context("neither IRONLB_LAB_BIN nor HOME is set")?.join(name);
     ensure!(path.is_file(), "{} is missing (`make lab-bin` downloads it)", path.display());
-    Ok(path)
+    Ok(std::path::absolute(path)?)
 }
 
 /// A free TCP port, below the ports that the kernel gives to clients. This process also binds the UDP port of the same
