@@ -108,12 +108,13 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[tokio::test]
-    async fn connection_stalls_if_packets_are_dropped_after_the_handshake() {
+    async fn connection_stalls_if_its_fin_is_not_acknowledged() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let (server, _) = listener.accept().unwrap();
-        let drop_all = socket2::SockFilter::new(u16::try_from(libc::BPF_RET).unwrap(), 0, 0, 0);
-        SockRef::from(&server).attach_filter(&[drop_all]).unwrap();
+        SockRef::from(&listener).set_recv_buffer_size(4096).unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        // The FIN waits behind data that the server does not read. A socket filter needs privileges on newer kernels.
+        client.set_nonblocking(true).unwrap();
+        while client.write(&[0; 4096]).is_ok() {}
         assert_eq!(close(&client, Duration::from_millis(300)).await, Outcome::Stalled);
     }
 }
