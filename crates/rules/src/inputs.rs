@@ -28,7 +28,7 @@ pub enum ProxyMode {
 /// Whether nodes forward the packets of moved connections (`--connection-draining`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ConnectionDraining {
-    /// Unless [`PathChecks`] find that the network drops these packets.
+    /// Unless [`PathChecks`](crate::PathChecks) find that the network drops these packets.
     #[default]
     Auto,
     Always,
