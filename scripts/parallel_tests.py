@@ -66,7 +66,11 @@ PRIVILEGED = {
     "instruments": "the measuring tools of the lab",
 }
 # The tests that need the address ::1, which many containers lack.
-IPV6_TESTS = ["ipv6_session_comes_up_without_a_configured_source", "session_comes_up_over_ipv6"]
+IPV6_TESTS = [
+    "answers_name_pod_and_node_on_both_families",
+    "ipv6_session_comes_up_without_a_configured_source",
+    "session_comes_up_over_ipv6",
+]
 
 # An attribute such as `#[test]`, `#[tokio::test]`, `#[cfg(test)]` or `#[path = "../tests/a.rs"]`.
 TEST_ATTRIBUTE = re.compile(r"#!?\[[^\]]*test")
