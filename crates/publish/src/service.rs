@@ -180,13 +180,13 @@ fn announcement_event(before: Option<&Condition>, now: &Condition) -> Option<Eve
     }
 }
 
-/// True if the patch only replaces the cause in `ironlb.io/Announced` with "waiting for a node".
-pub(crate) fn only_loses_its_cause(service: &Service, patch: &ServicePatch) -> bool {
+/// True if the patch only replaces `ironlb.io/Announced` with a condition that names neither a node nor a cause.
+pub(crate) fn only_lacks_report(service: &Service, patch: &ServicePatch) -> bool {
     let [ConditionWrite::Set { condition, .. }] = patch.conditions.as_slice() else { return false };
-    let shows_cause = service.condition(ANNOUNCED).is_some_and(|shown| shown.status == ConditionStatus::False);
+    let is_unexplained = matches!(Reason::named(&condition.reason), Reason::NotYetAnnounced | Reason::NotAnnounced);
     let changes_more =
         patch.ingress.is_some() || patch.label.is_some() || patch.record.is_some() || patch.remove_finalizer;
-    shows_cause && condition.reason == Reason::NotYetAnnounced && !changes_more
+    service.condition(ANNOUNCED).is_some() && is_unexplained && !changes_more
 }
 
 /// True if the change of this condition needs an Event. A new vip that is not announced yet needs none, nor does a

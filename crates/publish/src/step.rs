@@ -17,7 +17,7 @@ use crate::condition::{are_shown, replacement};
 use crate::eip;
 use crate::in_flight::Write;
 use crate::memory::{Aim, Memory};
-use crate::service::{ServiceProjection, only_loses_its_cause, patch_service, project};
+use crate::service::{ServiceProjection, only_lacks_report, patch_service, project};
 
 /// After a write of this size, the status of the Eip is not written for a second. Chosen: a full pool of 10,000 long
 /// names then costs the API server about as much as a pool of ten.
@@ -27,14 +27,13 @@ const EIP_BYTES_PER_SECOND: usize = 64 * 1024;
 /// reports about a router's restart arrive within 2 s.
 const BGP_STATUS_INTERVAL: Duration = Duration::from_secs(3);
 
-/// How long a Service keeps a cause that no node still reports. One node reports a cause that all nodes have, and
-/// the next one needs about 2 s when a node joins or leaves.
-const NEXT_REPORT_WITHIN: Duration = Duration::from_secs(5);
+/// How long a Service keeps its condition after the last report about its address has gone. The next owner, or the next
+/// node that reports a common cause, needs about 2 s. Chosen: enough to repeat a report that has timed out.
+const NEXT_REPORT_WITHIN: Duration = Duration::from_secs(15);
 
-/// One round patches at most this many Services. Chosen: an API server with two cores carries out about 1,000 patches
-/// in a second, so a new Service waits for at most a second. A patch with its conditions and Events takes 2 KiB of
-/// memory.
-const SERVICES_AT_ONCE: usize = 1024;
+/// One round patches at most this many Services. Chosen: an API server with two cores needs about a second for them.
+/// A new Service waits for that long, and a patch is that old when it is sent.
+const SERVICES_AT_ONCE: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
@@ -156,8 +155,8 @@ impl DueWrites<'_> {
         let wanted = project(service, verdict, announcers)?;
         let (patch, events) = patch_service(service, verdict, &wanted, self.removes_finalizers())?;
 
-        // Another node may be about to report the same cause, so the Service keeps it for a while.
-        if only_loses_its_cause(service, &patch) {
+        // Nodes report independently, so the next report may be on its way.
+        if only_lacks_report(service, &patch) {
             let end = awaited.get(&service.id).copied().unwrap_or(self.now + NEXT_REPORT_WITHIN);
             self.memory.awaited_reports.insert(service.id.clone(), end);
             if self.now < end {

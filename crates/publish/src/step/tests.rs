@@ -31,11 +31,11 @@ fn all_written(step: &Step, memory: &mut Memory, version: u64, now: Timestamp) {
 
 #[test]
 fn a_full_round_makes_room_for_a_new_address_and_for_no_younger_service() {
-    let pending = (0..1100).map(|n| service(&format!("n/p{n:04}")).created(0).eip("none"));
-    let newcomers = (0..1100).map(|n| service(&format!("n/s{n:04}")).created(n));
+    let pending = (0..300).map(|n| service(&format!("n/p{n:04}")).created(0).eip("none"));
+    let newcomers = (0..300).map(|n| service(&format!("n/s{n:04}")).created(n));
     let snapshot = snapshot(&[eip("a", "10.0.0.0/16").default_eip()], &pending.chain(newcomers).collect::<Vec<_>>());
     let step = step(&snapshot, &mut memory(), seconds(1));
-    assert!(service_patches(&step).into_keys().eq((0..1024).map(|n| format!("n/s{n:04}"))));
+    assert!(service_patches(&step).into_keys().eq((0..256).map(|n| format!("n/s{n:04}"))));
     assert_eq!(step.next_wake, Some(seconds(1)), "more writes are due");
 }
 
@@ -58,7 +58,7 @@ fn addresses_come_first_beginning_with_the_oldest_service() {
 #[test]
 fn writes_are_returned_in_parts_with_the_most_urgent_first() {
     // Younger Services have names that sort first. So the order by age differs from the order by name.
-    let newcomers = (0..1500).map(|n| service(&format!("n/s{:04}", 1499 - n)).created(n));
+    let newcomers = (0..400).map(|n| service(&format!("n/s{:04}", 399 - n)).created(n));
     let kept = service("n/kept").created(0).holds(&["10.0.255.0"]);
     let mut snapshot = snapshot(&[eip("a", "10.0.0.0/16").default_eip()], &newcomers.chain([kept]).collect::<Vec<_>>());
     let mut memory = memory();
@@ -69,10 +69,10 @@ fn writes_are_returned_in_parts_with_the_most_urgent_first() {
         };
         step.actions.iter().filter_map(|planned| patched(&planned.action)).collect()
     };
-    let want = |numbers: std::ops::Range<u32>| numbers.map(|n| format!("n/s{:04}", 1499 - n));
+    let want = |numbers: std::ops::Range<u32>| numbers.map(|n| format!("n/s{:04}", 399 - n));
 
     let first = step(&snapshot, &mut memory, seconds(1));
-    assert_eq!(ids(&first), want(0..1024).collect::<Vec<_>>());
+    assert_eq!(ids(&first), want(0..256).collect::<Vec<_>>());
     assert_eq!(first.next_wake, Some(seconds(1)), "more writes are due");
     all_written(&first, &mut memory, 2, seconds(2));
     // An older Service is created late. A patch with an address comes before a patch with only conditions. Events wait
@@ -80,17 +80,17 @@ fn writes_are_returned_in_parts_with_the_most_urgent_first() {
     let newcomer = service("n/late").created(0);
     snapshot.services.insert(newcomer.id.clone(), Arc::new(newcomer));
     let second = step(&snapshot, &mut memory, seconds(2));
-    let rest = ["n/late".to_owned()].into_iter().chain(want(1024..1500)).chain(["n/kept".to_owned()]);
+    let rest = ["n/late".to_owned()].into_iter().chain(want(256..400)).chain(["n/kept".to_owned()]);
     assert_eq!(ids(&second), rest.collect::<Vec<_>>());
     assert_eq!(second.next_wake, None);
     let events = |step: &Step| categories(step).iter().filter(|category| **category == "Emit").count();
     assert_eq!(
         (events(&first), events(&second)),
-        (0, 2 * 1024),
+        (0, 2 * 256),
         "two Events for each Service: it has an address, and no node announces it"
     );
     let given: BTreeSet<IpAddr> = second.plan.services.iter().flat_map(|entry| entry.verdict.addresses()).collect();
-    assert_eq!(given.len(), 1502, "each Service has its own address");
+    assert_eq!(given.len(), 402, "each Service has its own address");
 }
 
 #[test]
@@ -594,10 +594,32 @@ fn another_reporter_of_the_same_cause_rewrites_no_service() {
         ("n1 leaves the report to a new node", 10, "n1", &[][..], false),
         ("that node reports", 12, "n2", &cause, false),
         ("the cause ends", 20, "n2", &[], false),
-        ("no report follows", 25, "n2", &[], true),
+        ("no report follows", 35, "n2", &[], true),
     ] {
         add_speaker(&mut site, node, &[], reported);
         let actions = step(&site, &mut memory, seconds(second)).actions;
         assert_eq!(actions.iter().any(|one| matches!(one.action, Action::PatchService(_))), is_written, "{name}");
+    }
+}
+
+#[test]
+fn a_moved_address_is_written_once_if_its_old_owner_reports_first() {
+    let vip = [("10.0.0.1", "eth0")];
+    // A full list of reasons gives an address without a report another reason.
+    for unlisted_reasons in [0, 1] {
+        let mut site = snapshot(&[eip("a", "10.0.0.0/24")], &[service("n/s").holds(&["10.0.0.1"])]);
+        add_speaker(&mut site, "n1", &vip, &[]);
+        add_speaker(&mut site, "n3", &[], &[]);
+        Arc::make_mut(site.speakers.get_mut(&"n3".into()).unwrap()).withheld_count = unlisted_reasons;
+        let mut memory = memory();
+        crate::testing::settle(&mut site, &mut memory, seconds(0));
+
+        add_speaker(&mut site, "n1", &[], &[]);
+        let waiting = step(&site, &mut memory, seconds(10));
+        assert_eq!((service_patches(&waiting).len(), waiting.next_wake), (0, Some(seconds(25))));
+        assert_eq!(service_patches(&step(&site, &mut memory.clone(), seconds(25))).len(), 1, "no report follows");
+
+        add_speaker(&mut site, "n2", &vip, &[]);
+        assert_eq!(service_patches(&step(&site, &mut memory, seconds(12))).len(), 1, "the new owner does not wait");
     }
 }
