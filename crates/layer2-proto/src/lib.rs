@@ -5,7 +5,7 @@
 //! - answers requests for the vips of one interface, reports other stations that use these vips, and stops when the
 //!   node may no longer own vips ([`Responder`]);
 //! - plans the announcements of a new vip. Their rate is limited, so that no switch drops them (`announcement.rs`);
-//! - finds hosts that flood the interface ([`Floods`]).
+//! - finds hosts that flood the interface ([`Floods`]), and the frames that matter on a busy LAN ([`Probed`]).
 //!
 //! The crate has no socket, no clock and no thread; crate `layer2` has them. It does not decide which vips this node
 //! owns. It does not know whether a station that uses one of our vips is a node of the cluster or another host.
@@ -41,10 +41,12 @@ pub mod datagram;
 mod drop_reason;
 mod flood;
 pub mod packet;
+mod probed;
 mod rate;
 mod responder;
 
 pub use drop_reason::DropReason;
 pub use flood::Floods;
+pub use probed::Probed;
 pub use rate::Rate;
 pub use responder::{Config, Input, Output, PacketType, Purpose, Responder};

@@ -336,7 +336,7 @@ impl Driver {
 
     fn update_filters(&self, link: &Link) {
         for socket in link.sockets.values() {
-            if let Err(error) = socket.set_filter(self.floods.flooders()) {
+            if let Err(error) = socket.set_filter(self.floods.flooders(), &[]) {
                 warn!(iface = %self.interface, %error, "cannot update the packet socket filter");
             }
         }

@@ -1,9 +1,9 @@
 //! Which frames the kernel passes to a packet socket.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 
-use ironlb_layer2_proto::{Floods, datagram};
+use ironlb_layer2_proto::{Floods, Probed, datagram};
 use ironlb_model::MacAddr;
 use socket2::SockFilter;
 
@@ -116,12 +116,18 @@ const JUMP_IF_AT_LEAST: u16 = 0x35;
 const JUMP_IF_EQUAL: u16 = 0x15;
 const RETURN: u16 = 0x06;
 
+/// SKF_AD_OFF (-0x1000) + SKF_AD_RANDOM (56).
+const RANDOM: u32 = 0xffff_f038;
+
 /// A classic BPF program. The kernel runs it on each frame of the Ethernet type before the frame is queued.
-pub(crate) fn program(index: u32, protocol: Protocol, flooders: &BTreeSet<MacAddr>) -> Vec<SockFilter> {
+pub(crate) fn program(
+    index: u32,
+    protocol: Protocol,
+    flooders: &BTreeSet<MacAddr>,
+    preferred: &[IpAddr],
+) -> Vec<SockFilter> {
     // SKF_AD_OFF (-0x1000) + SKF_AD_IFINDEX (8).
     const INTERFACE: u32 = 0xffff_f008;
-    // SKF_AD_OFF (-0x1000) + SKF_AD_RANDOM (56).
-    const RANDOM: u32 = 0xffff_f038;
 
     // A socket on an interface also gets the frames of the interface's VLANs, without their tags. They have the index
     // of the VLAN's interface.
@@ -145,6 +151,34 @@ pub(crate) fn program(index: u32, protocol: Protocol, flooders: &BTreeSet<MacAdd
         ]);
     }
 
+    program.extend(sample_unless_about(preferred));
     program.push(SockFilter::new(RETURN, 0, 0, u32::MAX));
     program
+}
+
+/// A part of [`program`] for [`Probed::preferred`]. It compares only the last two bytes of an address, because the size
+/// of a filter is limited.
+fn sample_unless_about(preferred: &[IpAddr]) -> Vec<SockFilter> {
+    let offset = match preferred.first() {
+        None => return Vec::new(),
+        Some(IpAddr::V4(_)) => 30, // in ar$spa
+        Some(IpAddr::V6(_)) => 76, // in the target address
+    };
+
+    // Built from its end, because each match jumps over all later instructions.
+    let mut part = VecDeque::from([
+        SockFilter::new(LOAD_WORD, 0, 0, RANDOM),
+        SockFilter::new(JUMP_IF_ANY_BIT, 0, 1, Probed::SAMPLE - 1),
+        SockFilter::new(RETURN, 0, 0, 0),
+    ]);
+    for address in preferred {
+        let Ok(to_end) = u8::try_from(part.len()) else { return Vec::new() };
+        let last_bytes = match address {
+            IpAddr::V4(address) => address.to_bits() & 0xffff,
+            IpAddr::V6(address) => address.segments()[7].into(),
+        };
+        part.push_front(SockFilter::new(JUMP_IF_EQUAL, to_end, 0, last_bytes));
+    }
+    part.push_front(SockFilter::new(LOAD_HALF, 0, 0, offset));
+    part.into()
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ironlb_host::clock::{now, thread_cpu_time};
 use ironlb_layer2_proto::packet::{Packet, arp, ndp};
-use ironlb_layer2_proto::{Floods, datagram};
+use ironlb_layer2_proto::{Floods, Probed, datagram};
 use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Prefix, Timestamp};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
@@ -63,6 +63,17 @@ struct Sockets {
     hosts: BTreeMap<Protocol, Listener>,
     /// When the sockets in `hosts` are closed.
     hosts_until: Timestamp,
+}
+
+impl Sockets {
+    /// The socket for the probes of this address.
+    fn open_for(&mut self, address: IpAddr) -> io::Result<&mut Listener> {
+        let protocol = Protocol::of(address);
+        Ok(match self.hosts.entry(protocol) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(missing) => missing.insert(Listener::open(self.index, protocol)?),
+        })
+    }
 }
 
 /// The sockets for messages between speakers. Use it only in the runtime in which the first message is sent.
@@ -116,11 +127,8 @@ impl Lans {
 
     /// Probes addresses by ARP or NDP. Each has the MAC address of a node, or [`MacAddr::BROADCAST`].
     pub fn probe(&mut self, interface: &InterfaceName, probes: &BTreeMap<IpAddr, MacAddr>) {
-        for (address, to) in probes {
-            if let Err(error) = self.send_probe(interface, *address, *to, false) {
-                warn!(iface = %interface, %error, "cannot send an ARP or NDP probe");
-                return;
-            }
+        if let Err(error) = self.send_probes(interface, probes, false) {
+            warn!(iface = %interface, %error, "cannot send an ARP or NDP probe");
         }
     }
 
@@ -130,22 +138,31 @@ impl Lans {
     /// # Errors
     /// The interface is missing or cannot send now.
     pub fn resolve(&mut self, interface: &InterfaceName, address: IpAddr, to: MacAddr) -> io::Result<()> {
-        self.send_probe(interface, address, to, true)
+        self.send_probes(interface, &[(address, to)].into(), true)
     }
 
-    fn send_probe(&mut self, interface: &InterfaceName, address: IpAddr, to: MacAddr, is_node: bool) -> io::Result<()> {
+    fn send_probes(
+        &mut self,
+        interface: &InterfaceName,
+        probes: &BTreeMap<IpAddr, MacAddr>,
+        is_node: bool,
+    ) -> io::Result<()> {
         let interfaces = Arc::clone(&self.interfaces.borrow());
         let facts = interfaces.by_name.get(interface).ok_or(io::ErrorKind::NotFound)?;
-        let probe = probe_packet(facts, address, to, is_node).ok_or(io::ErrorKind::AddrNotAvailable)?;
-
         let sockets = self.open(interface, facts.index)?;
         sockets.hosts_until = now() + ANSWER_WINDOW;
-        let protocol = Protocol::of(address);
-        let socket = match sockets.hosts.entry(protocol) {
-            Entry::Occupied(open) => open.into_mut(),
-            Entry::Vacant(missing) => missing.insert(Listener::open(facts.index, protocol)?),
-        };
-        socket.send(probe.frame_to(to).as_bytes())
+
+        // The kernel compiles each new filter, so one has all these addresses.
+        for address in probes.keys() {
+            sockets.open_for(*address)?.probed.add(*address);
+        }
+        sockets.hosts.values_mut().for_each(Listener::update_filter);
+
+        for (address, to) in probes {
+            let probe = probe_packet(facts, *address, *to, is_node).ok_or(io::ErrorKind::AddrNotAvailable)?;
+            sockets.open_for(*address)?.send(probe.frame_to(*to).as_bytes())?;
+        }
+        Ok(())
     }
 
     fn open(&mut self, interface: &InterfaceName, index: u32) -> io::Result<&mut Sockets> {
@@ -248,8 +265,11 @@ impl Lans {
             return Some(Heard::Hello { interface: interface.clone(), payload });
         }
         for socket in sockets.hosts.values_mut() {
-            if let Some((address, source)) = socket.read(context, &mut self.batch, parse_sender) {
-                return Some(Heard::Host { interface: interface.clone(), address, source });
+            while let Some((claimed, source)) = socket.read(context, &mut self.batch, parse_sender) {
+                socket.probed.count(time, claimed);
+                if let Some(address) = claimed {
+                    return Some(Heard::Host { interface: interface.clone(), address, source });
+                }
             }
         }
 
@@ -265,10 +285,10 @@ fn parse_hello(frame: &[u8]) -> Option<Vec<u8>> {
     datagram::parse(frame).map(<[u8]>::to_vec)
 }
 
-/// The address that the sender of an ARP or NDP frame claims, and its MAC address.
-fn parse_sender(frame: &[u8]) -> Option<(IpAddr, MacAddr)> {
+/// The address that the sender of an ARP or NDP frame claims, and its MAC address. A probe claims none.
+fn parse_sender(frame: &[u8]) -> Option<(Option<IpAddr>, MacAddr)> {
     let (_, packet) = Packet::parse_frame(frame).ok()?;
-    Some((packet.claimed()?, packet.sender_mac()))
+    Some((packet.claimed(), packet.sender_mac()))
 }
 
 /// The probe for `address`. `None` if the interface has no MAC address.
@@ -289,32 +309,36 @@ fn probe_packet(interface: &Interface, address: IpAddr, to: MacAddr, is_node: bo
     })
 }
 
-/// A socket, and the hosts that flood it.
+/// A socket, and the inputs of its filter.
 #[derive(Debug)]
 struct Listener {
     socket: AsyncFd<PacketSocket>,
     floods: Floods,
+    /// Stays empty for hellos.
+    probed: Probed,
 }
 
 impl Listener {
     fn open(index: u32, protocol: Protocol) -> io::Result<Self> {
         let floods = Floods::new(if protocol == Protocol::Hello { FLOOD_OF_HELLOS } else { FLOOD_OF_OTHERS });
-        Ok(Self { socket: PacketSocket::open_for_task(index, protocol)?, floods })
+        Ok(Self { socket: PacketSocket::open_for_task(index, protocol)?, floods, probed: Probed::default() })
     }
 
     fn send(&self, frame: &[u8]) -> io::Result<()> {
         self.socket.get_ref().send(frame)
     }
 
-    fn filter_flooders(&mut self) {
-        let has_changed = self.floods.poll_change(now());
-        if !has_changed {
-            return;
+    fn update_filter(&mut self) {
+        let has_other_flooders = self.floods.poll_change(now());
+        let has_other_addresses = self.probed.poll_change(now());
+        if has_other_flooders {
+            let hosts = self.floods.flooders().iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+            debug!(hosts, "the list of flooding hosts has changed");
         }
 
-        let hosts = self.floods.flooders().iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-        debug!(hosts, "the list of flooding hosts has changed");
-        if let Err(error) = self.socket.get_ref().set_filter(self.floods.flooders()) {
+        if (has_other_flooders || has_other_addresses)
+            && let Err(error) = self.socket.get_ref().set_filter(self.floods.flooders(), &self.probed.preferred())
+        {
             warn!(%error, "cannot update the packet socket filter");
         }
     }
@@ -323,7 +347,7 @@ impl Listener {
     /// `None` if the batch is full.
     fn read<T>(&mut self, context: &mut Context<'_>, batch: &mut u32, parse: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
         // The speaker calls this function before each of its hellos, so the end of a flood needs no timer.
-        self.filter_flooders();
+        self.update_filter();
 
         let mut buffer = [0; FRAME_BUFFER];
         // The socket is read first, because tokio may not know yet which frames arrived during a pause of the process.

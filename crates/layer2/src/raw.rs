@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::mem::MaybeUninit;
+use std::net::IpAddr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 
 use ironlb_layer2_proto::PacketType;
@@ -49,7 +50,7 @@ impl PacketSocket {
         let socket = Self::unbound()?;
         socket.set_nonblocking(true)?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
-        socket.attach_filter(&filter::program(index, protocol, &BTreeSet::new()))?;
+        socket.attach_filter(&filter::program(index, protocol, &BTreeSet::new(), &[]))?;
 
         let mut storage = SockAddrStorage::zeroed();
         // SAFETY: sockaddr_ll is one of the platform's sockaddr types, and smaller than the storage.
@@ -72,12 +73,12 @@ impl PacketSocket {
         Ok(unsafe { AsyncFd::register_with_interest(socket, Interest::READABLE) }?)
     }
 
-    /// Receives only a sample of the frames of `flooders`.
+    /// Receives only a sample of the frames of `flooders`, and, if `preferred` has any addresses, of those about others.
     ///
     /// # Errors
     /// The filter is larger than `net.core.optmem_max` allows. The old filter stays.
-    pub fn set_filter(&self, flooders: &BTreeSet<MacAddr>) -> io::Result<()> {
-        self.socket.attach_filter(&filter::program(self.index, self.protocol, flooders))
+    pub fn set_filter(&self, flooders: &BTreeSet<MacAddr>, preferred: &[IpAddr]) -> io::Result<()> {
+        self.socket.attach_filter(&filter::program(self.index, self.protocol, flooders, preferred))
     }
 
     /// Checks that this process may open packet sockets.

@@ -19,18 +19,12 @@ const SHORT_PERIOD: Duration = Duration::from_secs(8);
 /// The shortest wait for a test. Chosen: the other probes of a failover or a pause have ended by then.
 pub(crate) const SHORTEST_WAIT: Duration = Duration::from_secs(2);
 
-/// The time that an owner needs to announce one of many new vips. Chosen: twice that of five announcements at the
-/// default rate.
-const ANNOUNCED_WITHIN: Duration = Duration::from_millis(20);
-
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SelfTest {
     /// Each vip with the time of its next test. A vip stays at the front until its test ends.
     queue: BTreeSet<(Duration, IpAddr)>,
     /// True if the last vip had a fault, and the next one was waiting. Then one probe is enough to show a fault.
     is_failing: bool,
-    /// When the owner will have announced its new vips.
-    announced_at: Duration,
     /// The vips for which not exactly one host answers, and the hosts that answer.
     pub(crate) faults: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
 }
@@ -44,19 +38,11 @@ impl SelfTest {
 
         let now = prober.now();
         self.queue.extend(vips.iter().map(|new| (next_turn(*new, SHORT_PERIOD, now), *new)));
-        let time_for = |count: usize| ANNOUNCED_WITHIN * u32::try_from(count).unwrap_or(u32::MAX);
-        let remaining = self.announced_at.saturating_sub(now) + time_for(vips.len());
-        self.announced_at = now + remaining.min(time_for(self.queue.len()));
     }
 
     /// Continues the test. Returns true if the faults have changed.
     pub(crate) fn run(&mut self, prober: &mut Prober) -> bool {
         let now = prober.now();
-        if now + SHORTEST_WAIT < self.announced_at {
-            // Thousands of announcements fill this node's socket, so it would miss answers.
-            return false;
-        }
-
         let mut has_changed = false;
         while let Some(&(due_at, vip)) = self.queue.first()
             && due_at <= now
@@ -149,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn thousands_of_vips_show_no_fault_while_they_are_announced_and_none_long_after_its_end() {
+    fn thousands_of_vips_show_no_fault_long_after_its_end() {
         let (mut test, mut prober) = (SelfTest::default(), Prober::default());
         test.set_vips((0..2000_u32).map(|n| IpAddr::from(n.to_be_bytes())).collect(), &mut prober);
 
@@ -157,7 +143,7 @@ mod tests {
         for millis in (0..120_000).step_by(100) {
             prober.set_time(Duration::from_millis(millis));
             test.run(&mut prober);
-            let is_lost = millis < 20_000 || (60_000..62_000).contains(&millis);
+            let is_lost = (60_000..62_000).contains(&millis);
             for address in prober.take_probes().into_keys().filter(|_| !is_lost) {
                 prober.hear(address, OWNER, true);
             }

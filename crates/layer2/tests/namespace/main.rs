@@ -588,6 +588,38 @@ fn an_answer_is_read_after_a_stall_and_behind_many_hellos() {
     });
 }
 
+/// Otherwise a node would take the address of another host while other nodes announce thousands of vips.
+#[test]
+fn an_answer_is_read_behind_more_announcements_than_the_socket_holds() {
+    in_namespace("an_answer_is_read_behind_more_announcements_than_the_socket_holds", |site| {
+        let (layer2, _observations) = site.start();
+        let station = site.station();
+        for (vip, other) in VIPS.into_iter().zip(OTHERS) {
+            let announcement = Packet::announcement(NEW_MAC, other).remove(0);
+            let new_vips = std::iter::successors(successor(other), |vip| successor(*vip));
+            let probes: BTreeMap<_, _> = new_vips.take(250).map(|vip| (vip, MacAddr::BROADCAST)).collect();
+            // A pause of this process hides that the LAN is busy. Without the filter, each answer is lost.
+            eventually("an answer", || {
+                site.runtime.block_on(async {
+                    let mut lans = Lans::new(layer2.interfaces());
+                    lans.probe(&nic(), &[(vip, MacAddr::BROADCAST)].into());
+                    (0..300).for_each(|_| station.send(&announcement));
+                    lans.waiting().await;
+
+                    lans.probe(&nic(), &probes);
+                    (0..2000).for_each(|_| station.send(&announcement));
+                    let used: Vec<IpAddr> = probes.keys().copied().step_by(83).collect();
+                    used.iter().for_each(|vip| station.send(&Packet::probe(NIC_MAC, *vip).answer(STATION)));
+
+                    let heard = lans.waiting().await;
+                    used.into_iter()
+                        .all(|address| heard.contains(&Heard::Host { interface: nic(), address, source: STATION }))
+                })
+            });
+        }
+    });
+}
+
 /// A unicast frame with this packet and this destination. `tag` is empty or an 802.1Q tag.
 fn unicast(packet: &Packet, to: MacAddr, tag: &[u8]) -> Vec<u8> {
     let frame = packet.frame_to(to);
