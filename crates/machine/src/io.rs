@@ -173,6 +173,9 @@ pub struct Decision {
     /// False while a new speaker waits for its rules, and after [`Output::CloseBgp`] in a speaker that ends. Then the
     /// plan must not be applied.
     pub runs_bgp: bool,
+    /// True while a new speaker opens sessions whose routes the routers still have. The Speaker object must not be
+    /// written then, because the report of the last speaker names these routes.
+    pub keeps_last_report: bool,
     /// The content of the Speaker object.
     pub report: Arc<Report>,
     /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file

@@ -425,6 +425,8 @@ impl Speaker {
             (bgp.established, bgp.advertised, bgp.advertised_count) = Default::default();
         }
 
+        let bgp = &report.shared.bgp;
+        let is_restarting = bgp.kept.keys().any(|peer| !bgp.established.contains_key(peer));
         let decision = Decision {
             snapshot,
             interfaces: Arc::clone(&self.node_interfaces),
@@ -435,6 +437,7 @@ impl Speaker {
             lost: self.lost_nodes(),
             move_requests: self.planned_moves.requests.clone(),
             runs_bgp,
+            keeps_last_report: !self.is_ready && is_restarting,
             report: Arc::new(report),
             kept,
         };

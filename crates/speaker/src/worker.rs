@@ -356,10 +356,10 @@ impl Worker {
         self.context.metrics.report(Some((&decision.step.announcements, &facts)));
 
         let summary = summary(&decision.report.shared, &self.unusable_gateways);
-        let mut wanted = vec![
-            (Target::Summary, Content::Summary(Box::new(summary))),
-            (Target::Speaker, Content::Speaker(Box::new(facts))),
-        ];
+        let mut wanted = vec![(Target::Summary, Content::Summary(Box::new(summary)))];
+        if !decision.keeps_last_report {
+            wanted.push((Target::Speaker, Content::Speaker(Box::new(facts))));
+        }
         wanted.extend(self.state_files(decision));
 
         let corrects_drift = decision.kept.is_some();

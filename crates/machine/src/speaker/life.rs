@@ -254,6 +254,10 @@ impl Speaker {
         if !self.is_ready {
             self.is_ready = true;
             self.outputs.push_back(Output::Ready);
+            if self.sessions.is_some_and(|sessions| !sessions.are_all_up) {
+                // The report may have waited for these sessions.
+                self.schedule_decision();
+            }
         }
     }
 

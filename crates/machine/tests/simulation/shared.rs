@@ -73,6 +73,24 @@ fn a_restarting_speaker_counts_for_at_most_the_restart_time() {
     assert_eq!(next_hops(&mut cluster, 1000), [1, 2].into());
 }
 
+/// Otherwise each upgrade would write `Announced=False` on the Services that only this node advertises.
+#[test]
+fn a_new_speaker_reports_a_missing_session_only_after_ten_seconds() {
+    for (has_router, seconds) in [(true, 0..=0), (false, 9..=10)] {
+        let mut cluster = started(false, 1, Bug::None);
+        cluster.fault(Fault::Kill(0));
+        cluster.has_router = has_router;
+        cluster.fault(Fault::Start(0));
+        let began = cluster.millis();
+        let reports = |cluster: &Cluster| cluster.decisions().any(|(node, last)| node == 0 && !last.keeps_last_report);
+        while !reports(&cluster) && cluster.millis() < began + 20_000 {
+            cluster.run(1);
+        }
+        assert!(seconds.contains(&((cluster.millis() - began) / 1000)), "{} ms", cluster.millis() - began);
+        assert_eq!(cluster.decision(0).report.shared.bgp.advertised_count > 0, has_router);
+    }
+}
+
 /// The node may be shutting down, and the oldest Service must not wait for the restart time.
 #[test]
 fn an_exit_is_no_restart() {
