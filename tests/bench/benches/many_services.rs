@@ -1,4 +1,4 @@
-//! Three speakers with 5,000 announced Services: a first start, a restart of all, and a death.
+//! Three speakers with 5,000 announced Services: a first start, a restart of all, a death, and a cordon.
 //!
 //! `cargo bench -p ironlb-bench --bench many_services -- layer2`, as root; or with `bgp`. A second argument changes the
 //! number of Services.
@@ -36,6 +36,7 @@ async fn measure(sandbox: &Sandbox, protocol: String, services: u16) -> Result<b
     (1..=3).for_each(|number| run.cluster.site.kill_speaker(number));
     run.start("restart of all", 0).await?;
     run.death().await?;
+    run.cordon().await?;
     Ok(run.has_passed)
 }
 
@@ -82,6 +83,22 @@ impl Run {
         self.row("death: a speaker's CPU time in ms", used.as_millis().try_into()?, 10_000);
         self.row("death: claims", claims, moved);
         self.row("death: writes of conditions", costs.writes["services"], moved);
+        Ok(())
+    }
+
+    async fn cordon(&mut self) -> Result<()> {
+        let moved = if self.is_layer2() { self.announced().await?[0] } else { 0 };
+        let before = self.cluster.costs().await?;
+        self.cluster.site.server.kubectl(&["cordon", "n1"])?;
+        wait_for(PATIENCE, "n1 to announce nothing", || async {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            Ok((self.announced().await?[0] == 0).then_some(()))
+        })
+        .await?;
+
+        self.cluster.wait_for_services("True", self.services.into()).await?;
+        let costs = self.cluster.wait_until_quiet().await?.since(&before);
+        self.row("cordon: writes of conditions", costs.writes["services"], moved);
         Ok(())
     }
 
