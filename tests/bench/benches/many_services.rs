@@ -24,6 +24,11 @@ fn main() -> Result<ExitCode> {
 
 async fn measure(sandbox: &Sandbox, protocol: String, services: u16) -> Result<bool> {
     let cluster = ManyNodes::prepare(sandbox, 3, vec![protocol.clone()]).await?;
+    if protocol == "bgp" {
+        // As in the quick start. Without it, the router loses all routes in the restart, and conditions must change.
+        let patch = r#"--patch={"spec": {"gracefulRestart": {"enabled": true}}}"#;
+        cluster.site.server.kubectl(&["patch", "bgpconf/default", "--type=merge", patch])?;
+    }
     cluster.add_unannounced_services(services.into()).await?;
     cluster.wait_until_quiet().await?;
     let mut run = Run { cluster, protocol, services, has_passed: true };

@@ -64,7 +64,12 @@ impl ManyNodes {
         for number in 1..=nodes {
             let address = [192, 168, 0, number];
             objects.push(node(site.host(number).name(), address.into()));
-            router = router.neighbor(Neighbor { passive: true, hold_time: 90, ..Neighbor::new(address, 65000) });
+            router = router.neighbor(Neighbor {
+                passive: true,
+                hold_time: 90,
+                graceful_restart: true,
+                ..Neighbor::new(address, 65000)
+            });
             answer_as_kube_proxy(&site.host(number))?;
         }
         site.network.router(1).start(router).await?;
