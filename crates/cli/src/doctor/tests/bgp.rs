@@ -1,0 +1,152 @@
+//! Findings about BGP sessions.
+
+use super::*;
+
+#[test]
+fn problems_of_bgp_are_found() {
+    let down = with_session(&json!({"state": "IDLE", "bfd": null}));
+    let mut switched_off = json!({"BgpPeer leaf": {"spec": {"conf": {"adminDown": true}}}});
+    merge(&mut switched_off, &down);
+    let other_peer = healthy()["BgpPeer leaf"].clone();
+    let listeners = json!([{"address": "0.0.0.0", "message": "address in use"}]);
+    assert_rows([
+        (down, "Error BgpSessionDown"),
+        (switched_off, "Warning BgpPeerDisabled"),
+        (with_session(&json!({"bfd": {"state": "Down"}})), "Error BfdDown"),
+        (
+            with_session(&json!({"state": "IDLE", "lastErrorCode": "Timeout", "bfd": {"state": "Down"}})),
+            "Error BgpSessionDown",
+        ),
+        (with_session(&json!({"state": "CONNECT", "bfd": {"state": "Down"}})), "Error BfdDown"),
+        (with_session(&json!({"bfd": null})), "Warning BfdDisabled"),
+        (with_session(&json!({"gracefulRestart": false})), "Warning GracefulRestartDisabled"),
+        (
+            json!({"Speaker n1": {"status": {"bgp": {"as": 65000, "routerId": "192.0.2.1"}}},
+                   "Speaker n2": {"status": {"bgp": {"as": 65000, "routerId": "192.0.2.1"}}}}),
+            "Error DuplicateRouterId",
+        ),
+        (
+            with_conditions("BgpConf default", &[condition("InvalidField", "True", "InvalidField")]),
+            "Error InvalidField",
+        ),
+        (json!({"BgpPeer other": other_peer}), "Error NoBgpPeer"),
+        (with_conditions("BgpPeer leaf", &[]), "Error StatusNotWritten"),
+        (json!({"BgpPeer leaf": {"spec": {"conf": {"authPassword": "p"}}}}), "Warning PlaintextPassword"),
+        (json!({"Speaker n1": {"status": {"bgp": {"listeners": listeners}}}}), "Warning BgpListenFailed"),
+    ]);
+}
+
+#[test]
+fn the_newest_error_of_a_session_chooses_its_fix() {
+    for (error, want) in [
+        ("BadPeerAs", "spec.conf.peerAs"),
+        ("BadRouterId", "spec.routerId"),
+        ("BadLocalAs", "spec.as"),
+        ("ConnectionRefused", "as a neighbor"),
+        ("ConnectionClosed", "as a neighbor"),
+        ("Unreachable", "its route"),
+        ("Timeout", "password"),
+        ("AdministrativeShutdown", "Enable the neighbor"),
+        ("HoldTimerExpired", "router's load"),
+        ("SpeakerExited", "next speaker pod"),
+        ("PrefixLimit", "prefix limit"),
+        ("OtherSession", "docs/neighbors.md"),
+    ] {
+        let session =
+            json!({"state": "IDLE", "lastError": "any text", "lastErrorCode": error, "lastEnd": "hold timer expired"});
+        let page = examine(&facts(&with_session(&session))).json();
+        assert!(page["findings"][0]["fix"].as_str().unwrap().contains(want), "{error}: {page}");
+    }
+}
+
+#[test]
+fn addresses_of_a_failed_attempt_come_first_and_choose_the_first_fix() {
+    for (error, source, is_other_up, first_fix) in [
+        ("ConnectionClosed", "192.0.2.77", false, "The source address is not an InternalIP"),
+        ("Timeout", "192.0.2.77", false, "The source address is not an InternalIP"),
+        ("ConnectionClosed", "192.0.2.1", false, "Check that the router has the node's source address"),
+        ("ConnectionRefused", "192.0.2.1", false, "Start BGP"),
+        ("ConnectionRefused", "192.0.2.1", true, "Check that the router has the node's source address"),
+        ("Unreachable", "192.0.2.1", false, "Check `spec.conf.neighborAddress`"),
+        ("Unreachable", "192.0.2.1", true, "Check the node's link"),
+    ] {
+        let mut patch = with_session(&json!({"state": "IDLE", "lastError": "why", "lastErrorCode": error,
+                                             "sourceAddress": source, "remoteAddress": "192.0.2.254:179"}));
+        patch["Node n1"] = json!({"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}]}});
+        if !is_other_up {
+            patch["Speaker n2"] = json!({"status": {"bgp": {"sessions": []}}});
+        }
+        let text = examine(&facts(&patch)).text().to_string();
+        assert!(text.contains(&format!("leaf: from {source} to 192.0.2.254: why\n  Fix: {first_fix}")), "{text}");
+        assert_eq!(text.contains("spec.sourceInterface"), source != "192.0.2.1", "{text}");
+    }
+}
+
+#[test]
+fn absent_router_is_a_warning_while_another_session_carries_its_routes() {
+    let standby = |error: &str, family: &str, more: Value| {
+        let mut patch = with_session(&json!({"families": [{"family": family}]}));
+        let sessions = patch["Speaker n1"]["status"]["bgp"]["sessions"].as_array_mut().unwrap();
+        sessions.push(json!({"peer": "standby", "state": "IDLE", "lastErrorCode": error}));
+        patch["BgpPeer standby"] = healthy()["BgpPeer leaf"].clone();
+        merge(&mut patch, &more);
+        patch
+    };
+    let only_standby = json!({"Eip routed": {"spec": {"bgp": {"peers": ["standby"]}}}});
+    let far = json!({"BgpPeer standby": {"spec": {"conf": {"neighborAddress": "198.51.100.1"}}}});
+    let passive = json!({"BgpPeer standby": {"spec": {"transport": {"passiveMode": true}}},
+                         "BgpConf default": {"spec": {"listenPort": -1}}});
+    assert_rows([
+        (standby("Timeout", "ipv4-unicast", passive), "Error BgpSessionDown"),
+        (standby("ConnectionRefused", "ipv4-unicast", json!({})), "Warning BgpSessionDown"),
+        (standby("Timeout", "ipv4-unicast", json!({})), "Warning BgpSessionDown"),
+        (standby("BadPeerAs", "ipv4-unicast", json!({})), "Error BgpSessionDown"),
+        (standby("ConnectionClosed", "ipv4-unicast", json!({})), "Error BgpSessionDown"),
+        (standby("Timeout", "ipv6-unicast", json!({})), "Error BgpSessionDown"),
+        (standby("Timeout", "ipv4-unicast", only_standby), "Error BgpSessionDown"),
+        (standby("Timeout", "ipv4-unicast", far), "Error BgpSessionDown"),
+    ]);
+}
+
+#[test]
+fn session_that_is_up_again_names_the_prefix_limit_or_another_daemon() {
+    for (error, want) in [("PrefixLimit", "prefix limit"), ("ConnectionClosed", "other BGP daemon")] {
+        let session = json!({"lastErrorCode": error, "lastEnd": "any text", "lastEndTime": "2026-01-02T03:00:00Z"});
+        let finding = examine(&facts(&with_session(&session))).json()["findings"][0].clone();
+        assert!(finding["reason"] == "BgpSessionFlapping" && finding["fix"].to_string().contains(want), "{finding}");
+    }
+}
+
+#[test]
+fn session_without_an_answer_names_multihop_and_ttl_security() {
+    for (router, is_far) in [("192.0.2.254", false), ("198.51.100.1", true)] {
+        let mut patch = with_session(&json!({"state": "CONNECT", "lastErrorCode": "Timeout"}));
+        merge(&mut patch, &json!({"BgpPeer leaf": {"spec": {"conf": {"neighborAddress": router}}}}));
+        let finding = examine(&facts(&patch)).json()["findings"][0].clone();
+        assert_eq!(finding["fix"].to_string().contains("spec.ebgpMultihop"), is_far, "{finding}");
+        assert_eq!(finding["fix"].to_string().contains("spec.ttlSecurity"), !is_far, "{finding}");
+    }
+}
+
+#[test]
+fn router_in_another_subnet_changes_the_fix() {
+    let failed = |error: &str| json!({"state": "CONNECT", "lastErrorCode": error});
+    let without_bfd = |state: &str| json!({"state": state, "bfd": {"state": "Down"}});
+    let (near, far) = ("192.0.2.254", "198.51.100.1");
+    for (session, router, is_multihop, text, is_named) in [
+        (failed("Timeout"), far, false, "node's labels", true),
+        (failed("ConnectionClosed"), far, false, "node's labels", true),
+        (failed("ConnectionClosed"), near, false, "node's labels", false),
+        (failed("PrefixLimit"), far, false, "node's labels", false),
+        (without_bfd("ESTABLISHED"), far, false, "spec.bfd.multihop", true),
+        (without_bfd("CONNECT"), far, false, "spec.bfd.multihop", true),
+        (without_bfd("ESTABLISHED"), far, true, "spec.bfd.multihop", false),
+        (without_bfd("ESTABLISHED"), near, false, "spec.bfd.multihop", false),
+    ] {
+        let mut patch = with_session(&session);
+        let spec = json!({"conf": {"neighborAddress": router}, "bfd": {"enabled": true, "multihop": is_multihop}});
+        merge(&mut patch, &json!({"BgpPeer leaf": {"spec": spec}}));
+        let finding = examine(&facts(&patch)).json()["findings"][0].clone();
+        assert_eq!(finding["fix"].as_str().unwrap().contains(text), is_named, "{patch}: {finding}");
+    }
+}
