@@ -25,7 +25,7 @@ pub(super) const RARER: u32 = 8;
 /// 20 s after the network is up.
 const BOOTS_WITHIN: Duration = Duration::from_mins(1);
 
-/// What the probes have shown since the last answer. The default is a living node.
+/// What the probes have shown since the last answer. The default value describes a node that answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Silence {
     pub(super) outage: Option<Outage>,

@@ -1,4 +1,4 @@
-//! The stages get reduced endpoints, and must not notice that.
+//! Each stage must give the same result with reduced endpoints as with complete ones.
 //!
 //! Node 0 of three, with weighted routes. The Services `s0` and `s1` may share their address.
 
