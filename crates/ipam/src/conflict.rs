@@ -5,13 +5,14 @@
 //! leader counts all reported conflicts as new. So a conflict may last longer than configured, but never shorter.
 //!
 //! A conflict that a report drops early ends at once. It may come from a false write, which the node's speaker has
-//! corrected.
+//! corrected. But a full list also drops conflicts that go on. Those on the addresses of Services stay, because each
+//! end and each return would rewrite these Services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{CONFLICT_EXPIRY, MacAddr, NodeName, Snapshot, Timestamp, WallTime};
+use ironlb_model::{CONFLICT_EXPIRY, MAX_CONFLICTS, MacAddr, NodeName, Snapshot, Timestamp, WallTime};
 
 use crate::overlay::AddressConflict;
 
@@ -51,13 +52,33 @@ impl ConflictMemory {
         }
 
         let is_active = |last: &LastHeard| last.seen_at + lifetime > now;
+        let evicted = self.evicted(snapshot, &reported);
         self.heard.retain(|heard, last| {
             let has_aged_out_of_report = now.since(last.seen_at) + REPORT_DELAY >= CONFLICT_EXPIRY;
+            let outlasts_report = has_aged_out_of_report || evicted.contains(heard);
             // An expired conflict is kept while it is reported, so that it is not taken for a new one.
-            reported.contains_key(heard) || (has_aged_out_of_report && is_active(last))
+            reported.contains_key(heard) || (outlasts_report && is_active(last))
         });
 
         by_address(self.heard.iter().filter(|(_, last)| is_active(last)).map(|(heard, _)| heard))
+    }
+
+    /// The conflicts that a full list has dropped. A node can report anything, so there is at most one for each address
+    /// of a Service.
+    fn evicted(&self, snapshot: &Snapshot, reported: &BTreeMap<Heard, WallTime>) -> BTreeSet<Heard> {
+        let mut by_address = BTreeMap::new();
+        for heard @ (address, _, node) in self.heard.keys() {
+            let is_full = snapshot.speakers.get(node).is_some_and(|report| report.conflicts.len() >= MAX_CONFLICTS);
+            if is_full && !reported.contains_key(heard) {
+                by_address.entry(*address).or_insert(heard);
+            }
+        }
+        if by_address.is_empty() {
+            return BTreeSet::new();
+        }
+
+        let held = snapshot.services.values().flat_map(|service| service.addresses());
+        held.filter_map(|address| by_address.remove(&address).cloned()).collect()
     }
 
     /// The time at which the next conflict expires.

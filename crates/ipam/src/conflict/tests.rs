@@ -60,6 +60,25 @@ fn long_quarantine_outlasts_the_report_unless_the_speaker_corrects_it() {
 }
 
 #[test]
+fn a_full_list_ends_no_conflict_on_the_address_of_a_service() {
+    let addresses: Vec<String> = (1..=MAX_CONFLICTS + 2).map(|n| format!("10.0.0.{n}")).collect();
+    let all: Vec<_> = addresses.iter().map(|address| (address.as_str(), 0xee, 7)).collect();
+    for (name, dropped, now, stays) in
+        [("a full list", 2, 1, true), ("a list with room", 3, 1, false), ("not heard again", 2, 60, false)]
+    {
+        let mut snapshot = snapshot(&[eip("a", "10.0.0.0/24")], &[service("n/s").holds(&["10.0.0.1"])]);
+        let mut conflicts = ConflictMemory::default();
+        report_conflicts(&mut snapshot, "n1", &all[..MAX_CONFLICTS]);
+        conflicts.observe(&snapshot, COUNTS, seconds(0));
+
+        report_conflicts(&mut snapshot, "n1", &all[dropped..]);
+        let found = conflicts.observe(&snapshot, COUNTS, seconds(now));
+        assert_eq!(found.contains_key(&ip("10.0.0.1")), stays, "{name}");
+        assert!(!found.contains_key(&ip("10.0.0.2")), "{name}: a node cannot block more free addresses than it lists");
+    }
+}
+
+#[test]
 fn only_hosts_outside_the_cluster_cause_conflicts() {
     let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[]);
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 1, 5), ("10.0.0.2", 2, 5), ("10.0.0.3", 3, 5)]);
