@@ -25,7 +25,7 @@ use crate::metrics::ControllerMetrics;
 use crate::pace::DecisionPace;
 
 /// The number of writes in flight at the same time. Measured (`make bench`): an API server with two cores carries out
-/// about 1,000 writes in a second, with 8 in flight and also with 64. A larger API server can use more. With few writes
+/// about 400 writes in a second, with 8 in flight and also with 64. A larger API server can use more. With few writes
 /// in flight, one slow answer delays the others.
 const WRITES_AT_ONCE: usize = 32;
 
