@@ -73,7 +73,9 @@ impl PacketSocket {
         Ok(unsafe { AsyncFd::register_with_interest(socket, Interest::READABLE) }?)
     }
 
-    /// Receives only a sample of the frames of `flooders`, and, if `preferred` has any addresses, of those about others.
+    /// Receives only a sample of the frames of `flooders`.
+    ///
+    /// If `preferred` is not empty, the frames about all other addresses are sampled too.
     ///
     /// # Errors
     /// The filter is larger than `net.core.optmem_max` allows. The old filter stays.

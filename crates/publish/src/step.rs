@@ -32,7 +32,7 @@ const BGP_STATUS_INTERVAL: Duration = Duration::from_secs(3);
 const NEXT_REPORT_WITHIN: Duration = Duration::from_secs(15);
 
 /// One round patches at most this many Services. Chosen: an API server with two cores needs about a second for them.
-/// A new Service waits for that long, and a patch is that old when it is sent.
+/// A larger round would delay new Services, and its last patches could be obsolete when they are sent.
 const SERVICES_AT_ONCE: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

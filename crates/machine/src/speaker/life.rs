@@ -255,7 +255,7 @@ impl Speaker {
             self.is_ready = true;
             self.outputs.push_back(Output::Ready);
             if self.sessions.is_some_and(|sessions| !sessions.are_all_up) {
-                // The report may have waited for these sessions.
+                // The next decision ends `keeps_last_report`, so that the Speaker shows the sessions that are down.
                 self.schedule_decision();
             }
         }

@@ -605,7 +605,7 @@ fn another_reporter_of_the_same_cause_rewrites_no_service() {
 #[test]
 fn a_moved_address_is_written_once_if_its_old_owner_reports_first() {
     let vip = [("10.0.0.1", "eth0")];
-    // A full list of reasons gives an address without a report another reason.
+    // If a node's list of reasons is full, the address gets `NotAnnounced` instead of `NotYetAnnounced`.
     for unlisted_reasons in [0, 1] {
         let mut site = snapshot(&[eip("a", "10.0.0.0/24")], &[service("n/s").holds(&["10.0.0.1"])]);
         add_speaker(&mut site, "n1", &vip, &[]);
