@@ -237,7 +237,9 @@ impl<'a> Inputs<'a> {
         // prefix wins regardless of preference, so this node must withdraw its route before its own pod ends.
         let do_all_routers_switch = served_by.iter().all(|others| others.overlap(successors).is_some());
         let limit = if do_all_routers_switch { LONGEST_WAIT } else { SHUTDOWN_WAIT };
-        let end = self.memory.kept_for_pods.get(&vip.address).copied().unwrap_or(self.now + limit);
+        // The short limit can begin to apply later, when the last ready pod leaves the rack.
+        let latest = self.now + limit;
+        let end = self.memory.kept_for_pods.get(&vip.address).map_or(latest, |stored| latest.min(*stored));
         (end > self.now).then_some(end)
     }
 

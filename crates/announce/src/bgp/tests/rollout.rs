@@ -106,3 +106,14 @@ fn a_router_without_a_session_to_the_new_node_has_the_kept_route_only_briefly() 
     let (site, mut memory) = moved(|site| establish(site, 1, &[]));
     assert_eq!([1, 5, 6].map(|second| prepends(&site, &mut memory, second)), [vec![6], vec![6], vec![]]);
 }
+
+#[test]
+fn the_end_of_a_kept_route_can_only_become_earlier() {
+    let (with_session, mut memory) = moved(|_| {});
+    let mut without_session = with_session.clone();
+    establish(&mut without_session, 1, &[]);
+
+    assert_eq!(prepends(&with_session, &mut memory, 1), [6]);
+    assert_eq!(prepends(&without_session, &mut memory, 10), [6]);
+    assert_eq!([14, 15].map(|second| prepends(&with_session, &mut memory, second)), [vec![6], vec![]]);
+}
