@@ -94,10 +94,14 @@ impl<'a> Export<'a> {
         weight: Option<u32>,
     ) -> Option<Arc<RouteAttributes>> {
         let attributes = self.get_or_build_shared(vip, next_hop, weight);
-        match self.policy {
-            Some(policy) => self.apply_policy(policy, key, &attributes).map(Arc::new),
-            None => Some(attributes),
+        let Some(policy) = self.policy else { return Some(attributes) };
+
+        let mut changed = self.apply_policy(policy, key, &attributes)?;
+        // An internal peer that ignores GRACEFUL_SHUTDOWN would otherwise keep sending new connections to this node.
+        if Lowering::of(vip, next_hop).is_some() {
+            changed.local_pref = changed.local_pref.min(attributes.local_pref);
         }
+        Some(Arc::new(changed))
     }
 
     /// The attributes before the policy.

@@ -1,5 +1,7 @@
 //! The only pod of a `Local` Service moves from node 0 to node 1.
 
+use ironlb_model::{MatchOption, Pattern, RouteCondition};
+
 use super::*;
 use crate::serving::tests::sharing;
 use crate::site::put_rollout;
@@ -116,4 +118,24 @@ fn the_end_of_a_kept_route_can_only_become_earlier() {
     assert_eq!(prepends(&with_session, &mut memory, 1), [6]);
     assert_eq!(prepends(&without_session, &mut memory, 10), [6]);
     assert_eq!([14, 15].map(|second| prepends(&with_session, &mut memory, second)), [vec![6], vec![]]);
+}
+
+#[test]
+fn a_policy_sees_the_lowered_route_and_cannot_raise_its_preference() {
+    let (mut site, mut memory) = moved(|_| {});
+    let shutdown = RouteCondition::Community(MatchOption::Any, vec![Pattern::new("^65535:0$").unwrap()]);
+    let statements =
+        [(vec![], RouteAction::LocalPref(200)), (vec![shutdown], RouteAction::Med(7))].map(|(conditions, action)| {
+            Statement { name: "s".to_owned(), conditions, actions: vec![action], disposition: None }
+        });
+    let export = Chain { statements: statements.into(), default: Disposition::Accept };
+    site.policies.insert("export".to_owned(), Arc::new(Policy { import: Chain::default(), export }));
+    let named = LocalBgpConfig { policy: Some("export".to_owned()), ..local_config() };
+    site.bgp_confs.insert("default".to_owned(), conf(named));
+
+    let kept = &paths(&site, &mut memory, 1)[0];
+    assert_eq!((kept.local_pref, kept.med), (Some(0), Some(7)));
+    put_endpoints(&mut site, "s0", &[0]);
+    let normal = &paths(&site, &mut memory, 2)[0];
+    assert_eq!((normal.local_pref, normal.med), (Some(200), None));
 }
