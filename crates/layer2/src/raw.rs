@@ -78,9 +78,17 @@ impl PacketSocket {
     /// If `preferred` is not empty, the frames about all other addresses are sampled too.
     ///
     /// # Errors
-    /// The filter is larger than `net.core.optmem_max` allows. The old filter stays.
+    /// The filter is larger than `net.core.optmem_max` allows. The socket then samples nothing.
     pub fn set_filter(&self, flooders: &BTreeSet<MacAddr>, preferred: &[IpAddr]) -> io::Result<()> {
-        self.socket.attach_filter(&filter::program(self.index, self.protocol, flooders, preferred))
+        let program = filter::program(self.index, self.protocol, flooders, preferred);
+        if self.socket.attach_filter(&program).is_ok() {
+            return Ok(());
+        }
+
+        // The old filter must not stay, because it drops the answers to new probes. It also counts toward the limit, so
+        // the new one may fit without it.
+        self.socket.attach_filter(&filter::program(self.index, self.protocol, &BTreeSet::new(), &[]))?;
+        self.socket.attach_filter(&program)
     }
 
     /// Checks that this process may open packet sockets.

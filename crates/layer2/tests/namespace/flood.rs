@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use ironlb_host::clock::{now, thread_cpu_time};
+use ironlb_layer2::raw::{FRAME_BUFFER, PacketSocket, Protocol};
 use ironlb_layer2::{Config, DropReason, Heard, Lans, Limits};
 use ironlb_layer2_proto::datagram;
 use ironlb_layer2_proto::packet::Packet;
@@ -60,6 +61,30 @@ fn kernel_drops_a_flood_of_hellos_and_no_other_hello() {
             });
             let heard = heard.map(|heard| heard.expect("the other hello"));
             heard.take_while(|heard| matches!(heard, Heard::Hello { payload, .. } if payload == b"flood")).count() == 0
+        });
+    });
+}
+
+#[test]
+fn refused_filter_does_not_leave_the_old_one() {
+    in_namespace("flood::refused_filter_does_not_leave_the_old_one", |site| {
+        let (layer2, _observations) = site.start();
+        let station = site.station();
+        let index = layer2.interfaces().borrow().by_name[&NIC.into()].index;
+        let socket = PacketSocket::open(index, Protocol::Arp).unwrap();
+        socket.set_filter(&[].into(), &[site::OTHER]).unwrap();
+
+        // Every kernel refuses more than 4,096 instructions. Before Linux 6.8, a namespace has no `optmem_max` to lower.
+        let too_many = (0..1000_u16).map(u16::to_be_bytes).map(|[high, low]| MacAddr([2, 1, 0, 0, high, low]));
+        socket.set_filter(&too_many.collect(), &[site::VIP]).unwrap_err();
+
+        (0..BURST).for_each(|_| station.send_request(site::VIP));
+        let mut received = 0;
+        eventually("all frames pass", || {
+            while socket.receive(&mut [0; FRAME_BUFFER]).unwrap().is_some() {
+                received += 1;
+            }
+            received >= BURST
         });
     });
 }
