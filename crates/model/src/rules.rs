@@ -211,4 +211,6 @@ pub struct Rejected {
     pub open_ports: Vec<(IpAddr, Port)>,
     /// The addresses on which any port may be open.
     pub open_addresses: BTreeSet<IpAddr>,
+    /// True if the node drops the other untranslated packets, instead of routing them back to the network.
+    pub drops_returned: bool,
 }

@@ -92,6 +92,7 @@ const ACK: u8 = 0x10;
 const INVALID: u32 = 1;
 const ESTABLISHED: u32 = 2;
 const NEW: u32 = 8;
+const UNTRACKED: u32 = 64;
 
 // The values of `ct direction`.
 const ORIGINAL: u8 = 0;
@@ -114,7 +115,7 @@ pub enum Feature {
     Retry,
     /// The node answers `ping` for the vips.
     Ping,
-    /// The node rejects ports that no Service has.
+    /// The node rejects ports that no Service has, and drops packets that kube-proxy has not translated.
     Reject,
 }
 
@@ -453,16 +454,28 @@ fn add_reject_rules(table: &mut Table, rules: &Rules, rejected: &Rejected) {
     let untranslated = for_vip(in_state(family, NEW).lacks(CtStatus, DNAT));
     table.add_chain("prerouting", Some(AFTER_NAT), [untranslated.goto("ports")]);
 
-    // Also check the packets for a vip or an aggregate that the node would route back to the network.
-    let returned =
-        in_state(family, NEW | INVALID).in_set(&[OutInterface], "external").in_set(&[InInterface], "external");
-    let to_vip = Rule::new(family).in_set(&[Destination], "vips");
-    let to_aggregate = Rule::new(family).in_set(&[Destination], "aggregates");
-    table.add_chain("routed", Some(FORWARDED), [returned.goto("returned")]);
-    table.add_chain("returned", None, [to_vip.goto("ports"), to_aggregate.goto("ports")]);
-
+    add_returned_chain(table, rejected);
     add_ports_chain(table, rejected);
     answer_allowed_sources(table, rules, [tcp(family).reset(), Rule::new(family).port_unreachable()]);
+}
+
+/// Adds the chain `returned`, for the packets that the node would route back to the network.
+fn add_returned_chain(table: &mut Table, rejected: &Rejected) {
+    let family = table.family;
+    // Conntrack does not track some ICMPv6 types, and any client can send them.
+    let without_connection = in_state(family, NEW | INVALID | UNTRACKED);
+    let returned = without_connection.in_set(&[OutInterface], "external").in_set(&[InInterface], "external");
+    table.add_chain("routed", Some(FORWARDED), [returned.goto("returned")]);
+
+    let translated = Rule::new(family).has(CtStatus, DNAT);
+    let to_other_host = Rule::new(family).not_in_set(&[Destination], "vips").not_in_set(&[Destination], "aggregates");
+    let mut rules = vec![translated.accept(), to_other_host.accept(), Rule::new(family).jump("ports")];
+    // A dropped packet cannot loop, and leaves no conntrack entry, so a late kube-proxy translates its retransmission.
+    // This must not happen before routing, where IPVS and kube-proxy's own refusal have not seen the packet yet.
+    if rejected.drops_returned {
+        rules.push(Rule::new(family).drop());
+    }
+    table.add_chain("returned", None, rules);
 }
 
 /// Adds the chain `ports`, which passes packets for closed ports to the chain `sources`.
@@ -472,10 +485,9 @@ fn add_ports_chain(table: &mut Table, rejected: &Rejected) {
 
     // No node translates an invalid packet, so it would loop.
     let drop_invalid = in_state(table.family, INVALID).drop();
-    let to_closed_port = Rule::new(table.family)
-        .lacks(CtStatus, DNAT)
-        .not_in_set(&[Destination], "open-addresses")
-        .not_in_set(&PORT_KEY, "open-ports");
+    // An untracked packet gets no error, because it may be a Neighbor Solicitation that the speaker answers.
+    let to_closed_port =
+        in_state(table.family, NEW).not_in_set(&[Destination], "open-addresses").not_in_set(&PORT_KEY, "open-ports");
     table.add_chain("ports", None, [drop_invalid, to_closed_port.goto("sources")]);
 }
 

@@ -298,6 +298,12 @@ impl Rule {
         self.immediate(Register::Verdict, goto(chain))
     }
 
+    /// Unlike [`Rule::goto`], continues with the next rule if that chain gives no verdict.
+    pub(crate) fn jump(self, chain: &str) -> Self {
+        let verdict = vec![VerdictAttribute::Code(Verdict::Jump), VerdictAttribute::Chain(chain.into())];
+        self.immediate(Register::Verdict, DataAttribute::Verdict(verdict))
+    }
+
     fn verdict(self, code: i32) -> Self {
         let code = VerdictAttribute::Code(Verdict::Other(code.cast_unsigned()));
         self.immediate(Register::Verdict, DataAttribute::Verdict(vec![code]))

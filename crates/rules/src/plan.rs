@@ -130,7 +130,8 @@ impl RuleInputs<'_> {
                 }
             }
         }
-        Rejected { aggregates, open_ports, open_addresses }
+        // A node without kube-proxy may be the router to the node that serves the vip.
+        Rejected { aggregates, open_ports, open_addresses, drops_returned: self.proxy != ProxyMode::Unknown }
     }
 }
 

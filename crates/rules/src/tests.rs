@@ -289,6 +289,14 @@ fn no_port_is_rejected_that_a_service_may_have() {
 }
 
 #[test]
+fn only_a_node_with_kube_proxy_drops_untranslated_packets() {
+    for (proxy, drops) in [(ProxyMode::Netfilter, true), (ProxyMode::Ipvs, true), (ProxyMode::Unknown, false)] {
+        let node = Node0 { proxy, ..Node0::layer2(2) };
+        assert_eq!(node.rules().rejected.unwrap().drops_returned, drops, "{proxy:?}");
+    }
+}
+
+#[test]
 fn excluded_addresses_and_own_subnets_are_not_rejected_in_an_aggregate() {
     let mut node = Node0::bgp(2);
     let mut routed = eip("routed", "172.20.0.0/23");

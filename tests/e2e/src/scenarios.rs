@@ -193,6 +193,7 @@ pub fn routers() -> SitePlan {
             rollout::SCENARIO,
             commands::SCENARIO,
             connections::pod_failover::WITH_FORWARD_DROP,
+            connections::first_request::SCENARIO,
             connections::pings::SCENARIO,
             connections::bgp::SCENARIO,
             bgp_disruptions::SCENARIO,

@@ -110,8 +110,8 @@ pub async fn every_node_forwards(ns: &TestNamespace<'_>, pods: usize) -> Result<
 
 /// Waits until connections from `host` work. `host` must not be the client whose connections a scenario checks.
 ///
-/// If a connection comes before kube-proxy knows the vip, the node remembers it for 2 min. In this time, connections
-/// from the same address and port hang.
+/// If a connection comes before both kube-proxy and the speaker have rules for the vip, the node remembers it for 2 min.
+/// In this time, connections from the same address and port hang.
 pub async fn wait_until_forwarded(ns: &TestNamespace<'_>, host: &Netns, target: SocketAddr) -> Result<()> {
     // Chosen: with three next hops, a broken one stays unnoticed once in 600 000 times.
     const STEADY: usize = 33;

@@ -1,6 +1,7 @@
 //! What a client sees with each table in the kernel, for both families.
 
 mod gateway;
+mod hostile;
 mod pod_failover;
 mod ruleset;
 mod site;

@@ -15,6 +15,7 @@ use ironlb_model::{
 };
 use ironlb_nftables::{Feature, LoadedTable};
 use nix::sched::{CloneFlags, setns, unshare};
+use socket2::{Domain, Socket, Type};
 
 /// Ends only a test that hangs.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
@@ -150,7 +151,7 @@ impl Site {
             )]),
             retried: Some(vec![vip]),
             echo_address: Some(self.address(0, n)),
-            rejected: Some(Rejected { open_ports, ..Rejected::default() }),
+            rejected: Some(Rejected { open_ports, drops_returned: true, ..Rejected::default() }),
             replies: Some(Replies { paths: vec![path], nodes: [next].into(), numbers: RoutingNumbers::DEFAULT }),
             pod_failover: Some(PodFailover { masquerade_mark: 0x4000, ports: vec![self.failover_port(n)] }),
             ..Rules::default()
@@ -199,26 +200,38 @@ impl Site {
 
     /// Sends ACKs of a connection that never existed.
     pub(crate) fn send_stray_acks(&self, count: u32, ttl: u32) {
-        let octets = |address| match address {
-            IpAddr::V4(address) => address.octets().to_vec(),
-            IpAddr::V6(address) => address.octets().to_vec(),
-        };
         let pseudo_header = [octets(self.address(0, CLIENT)), octets(self.vip()), vec![0, 6, 0, 20]].concat();
         let target = SocketAddr::new(self.vip(), 0);
-        let open = || {
-            socket2::Socket::new(socket2::Domain::for_address(target), socket2::Type::RAW, Some(socket2::Protocol::TCP))
-        };
-        let socket = self.client.run(open).unwrap();
+        let socket = self.raw_socket(6);
         if target.is_ipv4() { socket.set_ttl_v4(ttl) } else { socket.set_unicast_hops_v6(ttl) }.unwrap();
         for n in 0..count {
             let [.., high, low] = (1000 + ttl + n % 20_000).to_be_bytes();
             let mut segment = [high, low, 0, 80, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x10, 1, 0, 0, 0, 0, 0];
-            let words = pseudo_header.chunks(2).chain(segment.chunks(2));
-            let sum: u32 = words.map(|word| u32::from(word[0]) << 8 | u32::from(word[1])).sum();
-            segment[16..18].copy_from_slice(&(!(sum % 0xffff)).to_be_bytes()[2..]);
+            let sum = checksum(&[&pseudo_header[..], &segment].concat());
+            segment[16..18].copy_from_slice(&sum);
             socket.send_to(&segment, &target.into()).unwrap();
         }
     }
+
+    /// A socket of the client for this IP protocol.
+    pub(crate) fn raw_socket(&self, protocol: u8) -> Socket {
+        let domain = self.pick(Domain::IPV4, Domain::IPV6);
+        self.client.run(|| Socket::new(domain, Type::RAW, Some(i32::from(protocol).into()))).unwrap()
+    }
+}
+
+pub(crate) fn octets(address: IpAddr) -> Vec<u8> {
+    match address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    }
+}
+
+/// The checksum of RFC 1071, for an even number of bytes.
+pub(crate) fn checksum(bytes: &[u8]) -> [u8; 2] {
+    let sum: u32 = bytes.chunks(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1])).sum();
+    let [.., high, low] = (!(sum % 0xffff)).to_be_bytes();
+    [high, low]
 }
 
 pub(crate) fn echo(mut stream: &TcpStream) -> Result<(), io::ErrorKind> {

@@ -1,6 +1,7 @@
 //! What clients see of the speaker's nftables rules: the steps that Layer 2 and BGP share.
 
 pub mod bgp;
+pub mod first_request;
 pub mod ipv6_only;
 pub mod layer2;
 pub mod pings;

@@ -124,9 +124,7 @@ pub(super) async fn connection_to(pod: &str, client: &Netns, vip: IpAddr) -> Res
 /// A flow that conntrack counts as open.
 async fn flow_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<UdpSocket> {
     let flow = wait_for(PATIENCE, &format!("a UDP flow through {vip} to {pod}"), || async {
-        let flow = client.run(|| UdpSocket::bind("[::]:0"))??;
-        flow.connect(SocketAddr::new(vip, manifests::QUERY_PORT))?;
-        flow.set_read_timeout(Some(Duration::from_secs(1)))?;
+        let flow = open_flow(client, vip)?;
         Ok(exchange(&flow)?.contains(pod).then_some(flow))
     })
     .await?;
@@ -135,7 +133,14 @@ async fn flow_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<UdpSocket> {
     Ok(flow)
 }
 
-fn exchange(flow: &UdpSocket) -> Result<String> {
+pub(super) fn open_flow(client: &Netns, vip: IpAddr) -> Result<UdpSocket> {
+    let flow = client.run(|| UdpSocket::bind("[::]:0"))??;
+    flow.connect(SocketAddr::new(vip, manifests::QUERY_PORT))?;
+    flow.set_read_timeout(Some(Duration::from_secs(1)))?;
+    Ok(flow)
+}
+
+pub(super) fn exchange(flow: &UdpSocket) -> Result<String> {
     let mut answer = [0; 512];
     flow.send(b"?")?;
     let length = flow.recv(&mut answer)?;
