@@ -91,6 +91,7 @@ const ACK: u8 = 0x10;
 // The bits of `ct state`.
 const INVALID: u32 = 1;
 const ESTABLISHED: u32 = 2;
+const RELATED: u32 = 4;
 const NEW: u32 = 8;
 const UNTRACKED: u32 = 64;
 
@@ -441,6 +442,10 @@ fn add_ping_rules(table: &mut Table, rules: &Rules, own: IpAddr) {
     let echo_request = icmp(family, family.choose(8, 128));
     table.add_chain("prerouting", Some(LAST_NAT), [for_vip(echo_request).goto("sources")]);
     answer_allowed_sources(table, rules, [Rule::new(family).dnat(own)]);
+
+    // The DNAT would also deliver a forged error about a reply, and the node would lower the MTU of its own route.
+    let error_about_ping = in_state(family, RELATED).is(CtProtocol, icmp_protocol(family));
+    table.add_chain("errors", Some(BEFORE_NAT), [for_vip(error_about_ping).drop()]);
 }
 
 /// Rejects packets to closed ports of the vips, and to unused addresses of the aggregates.
@@ -565,5 +570,9 @@ fn tcp(family: IpFamily) -> Rule {
 }
 
 fn icmp(family: IpFamily, kind: u8) -> Rule {
-    Rule::new(family).is(Protocol, family.choose(1, 58)).is(IcmpType, kind)
+    Rule::new(family).is(Protocol, icmp_protocol(family)).is(IcmpType, kind)
+}
+
+fn icmp_protocol(family: IpFamily) -> u8 {
+    family.choose(1, 58)
 }

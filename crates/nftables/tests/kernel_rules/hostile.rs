@@ -1,11 +1,11 @@
 //! Packets that only an attacker sends.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 
 use ironlb_model::{AddressRange, IpFamily, Pool};
 use ironlb_nftables::Feature;
 
-use crate::site::Site;
+use crate::site::{CLIENT, Site, checksum, octets};
 use crate::{SILENCE, sites, wait_until};
 
 #[test]
@@ -52,4 +52,48 @@ fn no_packet_returns_to_the_router() {
 
 fn has_returned(site: &Site) -> bool {
     !site.client.sh("nft list ruleset").contains("packets 0 ")
+}
+
+#[test]
+fn an_error_about_a_ping_changes_no_route_but_errors_about_tcp_and_udp_reach_the_pod() {
+    for site in sites() {
+        let (ip, client, vip) = (site.pick("ip", "ip6"), site.address(0, CLIENT), site.vip());
+        let _tables = [Feature::Ping, Feature::Reject].map(|feature| site.load(1, "t", feature, &site.rules(1)));
+        site.node(1).sh(&format!("nft add rule {ip} proxy services udp dport 80 dnat to {}", site.address(1, 2)));
+        let too_big = site.pick("icmp code frag-needed", "icmpv6 type packet-too-big");
+        site.pod(1).sh(&format!(
+            "nft 'table {ip} t {{ chain c {{ type filter hook input priority 0; {too_big} counter; }}; }}'"
+        ));
+
+        let [request, reply] = site.pick([8, 0], [128, 129]).map(|kind| vec![kind, 0, 0, 0, 0, 7, 0, 1]);
+        send_icmp(&site, request);
+        let udp = site.client.run(|| UdpSocket::bind((client, 0))).unwrap();
+        udp.send_to(&[1], (vip, 80)).unwrap();
+        let tcp = site.open();
+
+        send_too_big(&site, site.pick(1, 58), &reply);
+        for (protocol, local) in [(6, tcp.local_addr()), (17, udp.local_addr())] {
+            let [high, low] = local.unwrap().port().to_be_bytes();
+            send_too_big(&site, protocol, &[0, 80, high, low, 0, 8, 0, 0]);
+        }
+        wait_until("the pod has two errors", || site.pod(1).sh("nft list ruleset").contains("packets 2 "));
+        let route = site.node(1).sh(&format!("ip route get {client}"));
+        assert!(!route.contains("mtu"), "{route}");
+    }
+}
+
+/// Claims that a packet from the vip to the client has met an MTU of 1,280 (RFC 1191, RFC 4443). `payload` has the
+/// first 8 bytes after its IP header.
+fn send_too_big(site: &Site, protocol: u8, payload: &[u8]) {
+    let error = site.pick([3, 4, 0, 0, 0, 0, 5, 0], [2, 0, 0, 0, 0, 0, 5, 0]);
+    let header =
+        site.pick(vec![0x45, 0, 5, 220, 0, 0, 0x40, 0, 64, protocol, 0, 0], vec![0x60, 0, 0, 0, 5, 180, protocol, 64]);
+    send_icmp(site, [&error[..], &header, &octets(site.vip()), &octets(site.address(0, CLIENT)), payload].concat());
+}
+
+fn send_icmp(site: &Site, mut message: Vec<u8>) {
+    // The kernel computes the checksum of ICMPv6 again.
+    let sum = checksum(&message);
+    message[2..4].copy_from_slice(&sum);
+    site.raw_socket(site.pick(1, 58)).send_to(&message, &SocketAddr::new(site.vip(), 0).into()).unwrap();
 }
