@@ -200,9 +200,10 @@ pub struct Service {
     pub is_always_announced: bool,
     /// True with `sessionAffinity: ClientIP`.
     pub has_affinity: bool,
-    /// The first valid entries of `loadBalancerSourceRanges`, without host bits. `None` if the Service allows all
-    /// sources.
+    /// The first valid entries of `loadBalancerSourceRanges`, without host bits. `None` if the list is empty.
     pub source_ranges: Option<Box<[Prefix]>>,
+    /// The families that the whole list does not restrict. Use [`Service::admits_all_clients`].
+    pub unrestricted_families: Box<[IpFamily]>,
     /// The ports.
     pub ports: BTreeSet<Port>,
     /// The ports that have a name.
@@ -250,6 +251,12 @@ impl Service {
         let has_record = self.addresses().any(|address| self.was_allocated(address));
         self.addresses()
             .filter(move |vip| is_served && if has_record { self.was_allocated(*vip) } else { self.is_assigned() })
+    }
+
+    /// True if it is certain that kube-proxy admits every client of this family.
+    #[must_use]
+    pub fn admits_all_clients(&self, family: IpFamily) -> bool {
+        self.source_ranges.is_none() || self.unrestricted_families.contains(&family)
     }
 
     /// The key by which the Service shares an address without naming it.

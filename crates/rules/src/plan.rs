@@ -151,9 +151,10 @@ fn first_address(nics: &[&Interface], family: IpFamily) -> Option<IpAddr> {
 fn allowed_sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
     let mut sources = BTreeMap::new();
     let mut room = MAX_ELEMENTS;
-    let restricted =
-        vips.iter().filter(|vip| vip.holders.served.iter().all(|(service, _)| service.source_ranges.is_some()));
-    for vip in restricted {
+    for vip in vips {
+        if vip.holders.served.iter().any(|(service, _)| service.admits_all_clients(IpFamily::of(vip.address))) {
+            continue;
+        }
         let ranges = vip.holders.served.iter().flat_map(|(service, _)| service.source_ranges.iter().flatten());
         let ranges = ranges.filter(|range| range.addr().is_ipv4() == vip.address.is_ipv4());
         let ranges: Vec<Prefix> = ranges.copied().take(room).collect();

@@ -42,6 +42,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     let status = object.status.as_ref();
     let shown = status.and_then(|s| s.load_balancer.as_ref()?.ingress.as_deref()).unwrap_or_default();
     let conditions = status.and_then(|status| status.conditions.as_deref());
+    let ranges = spec.load_balancer_source_ranges.as_deref().filter(|all| !all.is_empty());
 
     let mut read = Service {
         uid: meta.uid.clone().unwrap_or_default(),
@@ -75,7 +76,8 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         health_check_node_port: spec.health_check_node_port.and_then(|p| u16::try_from(p).ok()).filter(|p| *p != 0),
         is_always_announced: is_always_announced(meta, &mut problems),
         has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
-        source_ranges: spec.load_balancer_source_ranges.as_deref().filter(|all| !all.is_empty()).map(source_ranges),
+        source_ranges: ranges.map(source_ranges),
+        unrestricted_families: ranges.map(unrestricted_families).unwrap_or_default(),
         ports: spec.ports.iter().flatten().filter_map(port).collect(),
         port_names: spec.ports.iter().flatten().filter_map(named_port).collect(),
         selector: metadata::pairs(spec.selector.as_ref()),
@@ -175,6 +177,25 @@ fn source_ranges(texts: &[String]) -> Box<[Prefix]> {
     let ranges = texts.iter().filter_map(|text| Some(text.trim().parse::<Prefix>().ok()?.trunc()));
     let (v4, v6): (Vec<_>, Vec<_>) = ranges.partition(|range| range.addr().is_ipv4());
     [v4, v6].into_iter().flat_map(|of_family| of_family.into_iter().take(MAX_SOURCE_RANGES)).collect()
+}
+
+/// kube-proxy reads only the ranges of an address's family, and admits all clients if there are none.
+fn unrestricted_families(texts: &[String]) -> Box<[IpFamily]> {
+    let mut ranges = Vec::new();
+    for text in texts {
+        match text.trim().parse::<Prefix>() {
+            Ok(range) if range.addr().to_canonical() == range.addr() => ranges.push(range),
+            // kube-proxy accepts more forms, and can read an IPv4-mapped range as IPv4. So this entry may restrict
+            // either family.
+            _ => return Box::default(),
+        }
+    }
+
+    let unrestricted = IpFamily::ALL.into_iter().filter(|family| {
+        let of_family = ranges.iter().filter(|range| IpFamily::of(range.addr()) == *family);
+        matches!(of_family.map(Prefix::prefix_len).min(), None | Some(0))
+    });
+    unrestricted.collect()
 }
 
 fn cut(text: &str, bytes: usize) -> &str {

@@ -231,6 +231,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         has_affinity: false,
         port_names: Box::default(),
         source_ranges: None,
+        unrestricted_families: Box::default(),
         ports: [80, 443].map(|number| Port { transport: Transport::Tcp, number }).into(),
         selector: [("app", id.name.as_str())].into(),
         labels: [("app", id.name.as_str())].into(),

@@ -81,6 +81,7 @@ pub fn service(id: &str) -> Service {
         has_affinity: false,
         port_names: Box::default(),
         source_ranges: None,
+        unrestricted_families: Box::default(),
         ports: [tcp(80)].into(),
         selector: Labels::default(),
         labels: Labels::default(),

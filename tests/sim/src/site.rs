@@ -62,6 +62,7 @@ pub fn service(name: &str, vips: &[IpAddr]) -> Service {
         has_affinity: false,
         port_names: Box::default(),
         source_ranges: None,
+        unrestricted_families: Box::default(),
         ports: BTreeSet::from([Port { transport: Transport::Tcp, number: 80 }]),
         selector: Labels::default(),
         labels: Labels::default(),

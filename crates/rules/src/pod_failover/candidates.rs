@@ -66,7 +66,7 @@ impl<'a> Candidate<'a> {
     pub(super) fn new(vip: IpAddr, service: &'a Service, endpoints: &'a Endpoints) -> Option<Self> {
         let is_plain = service.traffic_policy == TrafficPolicy::Cluster
             && !service.has_affinity
-            && service.source_ranges.is_none();
+            && service.admits_all_clients(IpFamily::of(vip));
         if !is_plain || service.may_have_unread_ports() {
             return None;
         }

@@ -67,6 +67,7 @@ fn the_service_of_the_quick_start_is_read() {
             is_always_announced: false,
             has_affinity: true,
             source_ranges: None,
+            unrestricted_families: Box::default(),
             ports: [Port { transport: Transport::Tcp, number: 80 }, Port { transport: Transport::Udp, number: 53 }]
                 .into(),
             port_names: Box::default(),
@@ -257,4 +258,25 @@ fn the_annotation_of_calico_is_read_but_is_no_request() {
     let (read, _) = read(json!({"metadata": {"annotations": annotations}}));
     assert!(read.requested.is_empty());
     assert_eq!(read.details.unwrap().of_calico.to_vec(), addresses(&["192.0.2.7", "2001:db8::7"]));
+}
+
+#[test]
+fn a_family_is_unrestricted_only_if_kube_proxy_admits_all_its_clients() {
+    let after_many = |last| [vec!["192.0.2.0/24"; MAX_SOURCE_RANGES], vec![last]].concat();
+    // The ranges, and whether IPv4 and IPv6 are unrestricted.
+    for (ranges, expected) in [
+        (vec![], [true, true]),
+        (vec![" 0.0.0.0/0 "], [true, true]),
+        (vec!["0.0.0.0/0", "2001:db8::/32"], [true, false]),
+        (vec!["192.0.2.0/24", "::/0"], [false, true]),
+        (vec!["192.0.2.0/24"], [false, true]),
+        (vec!["0.0.0.0/0", "2001:0db8:00000::/48"], [false, false]),
+        (vec!["::ffff:192.0.2.0/120"], [false, false]),
+        (vec!["::ffff:192.0.2.0/0"], [false, false]),
+        (after_many("0.0.0.0/0"), [true, true]),
+        (after_many("invalid"), [false, false]),
+    ] {
+        let (service, _) = read(json!({"spec": {"loadBalancerSourceRanges": ranges}}));
+        assert_eq!(IpFamily::ALL.map(|family| service.admits_all_clients(family)), expected, "{ranges:?}");
+    }
 }

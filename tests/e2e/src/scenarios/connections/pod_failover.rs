@@ -1,5 +1,6 @@
 //! A node with a pod loses its link, and Kubernetes does not notice. Another node owns the vips.
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
@@ -8,8 +9,8 @@ use ironlb_lab::{Netns, wait_for};
 use serde_json::json;
 
 use super::layer2::{drain_all_except, owned_by, restore_nodes};
-use super::{pod_on_every_node, two_addresses};
-use crate::cluster::{CLIENT, PATIENCE};
+use super::{answers_ping, connecting_gives, pod_on_every_node, two_addresses};
+use crate::cluster::{ASKER, CLIENT, PATIENCE};
 use crate::long_connection::{Broken, BusyConnections, LongConnection};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
@@ -19,7 +20,7 @@ use crate::{manifests, release, row, web};
 /// IPv4 and IPv6, TCP and UDP.
 pub const SCENARIO: Scenario = Scenario {
     name: "pod-failover",
-    shows: "new connections avoid the pod of a dead node, its open ones end, an idle one survives, and the rules end with the outage, or when kube-proxy knows more than the speaker",
+    shows: "new connections avoid the pod of a dead node, its open ones end, an idle one survives, source ranges still apply, and the rules end with the outage, or when kube-proxy knows more than the speaker",
     first_address: 226,
     run: |ns| Box::pin(run(ns, "ACCEPT")),
 };
@@ -45,8 +46,19 @@ async fn set_forward_policy(ns: &TestNamespace<'_>, policy: &str) -> Result<()> 
 
 async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
-    let vips = serve(ns).await?;
+    drain_all_except(ns, &["n1"]).await?;
+    row::eip(ns, "both", json!({"address": format!("{}, fd00::226:1-fd00::226:2", ns.range(2))})).await?;
+    pod_on_every_node(ns).await?;
+    // The default of many charts restricts neither family.
+    let vips = serve(ns, "web", "[0.0.0.0/0]").await?;
+    let [open, restricted] = serve(ns, "mixed", "[0.0.0.0/0, '2001:db8::/32']").await?;
     let client = site.netns(CLIENT);
+    for vip in [vips[0], vips[1], open] {
+        web::wait_until_forwarded(ns, &site.netns(ASKER), (vip, 80).into()).await?;
+        answers_ping(&client, vip).await?;
+    }
+    connecting_gives(&client, (restricted, 80).into(), Err(ErrorKind::TimedOut)).await?;
+
     let (mut to_living, mut to_dead) = (BusyConnections::default(), BusyConnections::default());
     let (mut idle, mut flows) = (Vec::new(), Vec::new());
     for vip in vips {
@@ -58,9 +70,10 @@ async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
     ensure!(!has_rules(ns).await?, "a healthy cluster has rules for pod failover");
 
     site.cable("n3", false)?;
-    for vip in vips {
+    for vip in [vips[0], vips[1], open] {
         web::all_are_answered(ns, vip).await?;
     }
+    connecting_gives(&client, (restricted, 80).into(), Err(ErrorKind::TimedOut)).await?;
     operator_sees_it(ns).await?;
     let ended = to_dead.broken(PATIENCE).await;
     let reset = ended.iter().filter(|connection| matches!(connection, Broken::Failed(_)));
@@ -97,19 +110,12 @@ async fn stale_speaker_gives_way(ns: &TestNamespace<'_>) -> Result<()> {
     wait_for(PATIENCE, "pod failover to begin again", || async { Ok(has_rules(ns).await?.then_some(())) }).await
 }
 
-/// Returns the addresses of a Service with a pod on each node. n1 owns them.
-async fn serve(ns: &TestNamespace<'_>) -> Result<[IpAddr; 2]> {
-    drain_all_except(ns, &["n1"]).await?;
-    row::eip(ns, "both", json!({"address": format!("{}, fd00::226:1", ns.range(1))})).await?;
-    pod_on_every_node(ns).await?;
-    let service = manifests::service("web", &ns.prefixed("both"), "ipFamilyPolicy: RequireDualStack");
-    ns.apply(&manifests::with_udp(&service)).await?;
-
-    let vips = two_addresses(ns, "web").await?;
+/// Creates a Service with these source ranges, and returns its IPv4 and IPv6 address once n1 owns them.
+async fn serve(ns: &TestNamespace<'_>, name: &str, ranges: &str) -> Result<[IpAddr; 2]> {
+    let more = format!("ipFamilyPolicy: RequireDualStack\n  loadBalancerSourceRanges: {ranges}");
+    ns.apply(&manifests::with_udp(&manifests::service(name, &ns.prefixed("both"), &more))).await?;
+    let vips = two_addresses(ns, name).await?;
     owned_by(ns, &vips, &["n1"]).await?;
-    for vip in vips {
-        web::wait_until_forwarded(ns, &ns.cluster().site.netns(crate::cluster::ASKER), (vip, 80).into()).await?;
-    }
     Ok(vips)
 }
 
