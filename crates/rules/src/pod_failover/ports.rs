@@ -36,7 +36,7 @@ impl PodRules {
             let ServiceOutages { dead, avoided } = dead.outages_for(one);
             !dead.is_empty() || !avoided.is_empty()
         });
-        let contested = contested_ports(inputs.snapshot);
+        let contested = contested_ports(inputs.snapshot, &affected.iter().map(|one| one.vip).collect());
         let of_dead_owners = inputs.step.owners.all().filter(|(_, owner)| outages.contains_key(*owner));
         let moved: BTreeSet<IpAddr> = of_dead_owners.map(|(vip, _)| vip).collect();
         for family in IpFamily::ALL {
@@ -123,11 +123,14 @@ fn within_limit(mut services: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
     services
 }
 
-/// The ports that several Services have on one address. Their packets and conntrack entries may belong to any of them.
-fn contested_ports(snapshot: &Snapshot) -> BTreeSet<(IpAddr, Port)> {
+/// The ports that several Services have on one of these vips. Their packets and conntrack entries may belong to any of
+/// them.
+fn contested_ports(snapshot: &Snapshot, vips: &BTreeSet<IpAddr>) -> BTreeSet<(IpAddr, Port)> {
     let mut users: BTreeMap<IpAddr, Vec<&Service>> = BTreeMap::new();
     for service in snapshot.services.values() {
-        let addresses: BTreeSet<IpAddr> = service.addresses().chain(service.external_ips.iter().copied()).collect();
+        // Any Service can list a vip in `externalIPs`, and a tenant can list 100,000 other addresses there.
+        let addresses = service.addresses().chain(service.external_ips.iter().copied());
+        let addresses: BTreeSet<IpAddr> = addresses.filter(|address| vips.contains(address)).collect();
         for address in addresses {
             users.entry(address).or_default().push(service);
         }
@@ -143,4 +146,21 @@ fn contested_ports(snapshot: &Snapshot) -> BTreeSet<(IpAddr, Port)> {
         }
     }
     contested
+}
+
+#[cfg(test)]
+mod tests {
+    use ironlb_sim::site::{put_service, service, site, vip};
+
+    use super::*;
+
+    #[test]
+    fn only_the_ports_of_affected_vips_are_collected() {
+        let mut site = site(1, 1);
+        for name in ["a", "b"] {
+            put_service(&mut site, Service { external_ips: (0..100).map(vip).collect(), ..service(name, &[]) });
+        }
+        let http = Port { transport: Transport::Tcp, number: 80 };
+        assert_eq!(contested_ports(&site, &[vip(0)].into()), [(vip(0), http)].into());
+    }
 }
