@@ -106,10 +106,16 @@ impl StateDirectory {
         let aside = self.file(&format!("{name}.new"));
         let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&aside)?;
         let mut file = BufWriter::new(file);
-        content(&mut file)?;
-        let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
-        fs::rename(&aside, self.file(name))?;
-        Ok(file)
+        let written = content(&mut file).and_then(|()| {
+            let file = file.into_inner()?;
+            fs::rename(&aside, self.file(name))?;
+            Ok(file)
+        });
+        if written.is_err() {
+            // The part may fill `/run`, and then no container starts. The caller needs the first error.
+            let _ = fs::remove_file(&aside);
+        }
+        written
     }
 }
 
@@ -144,6 +150,7 @@ mod tests {
             Err(io::Error::other("no more"))
         });
         assert!(failed.is_err());
+        assert!(!directory.file("x.new").exists());
         assert_eq!(directory.read("x").expect("readable").as_deref(), Some(&b"first"[..]));
         let mode = fs::metadata(directory.file("x")).expect("there").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);

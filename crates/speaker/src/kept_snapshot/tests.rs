@@ -1,5 +1,5 @@
 use ironlb_model::{
-    BgpPeer, Chain, Disposition, DrainCause, IngressAddress, IpFamily, MatchOption, Pattern, Peering, Policy,
+    BgpPeer, Chain, Disposition, DrainCause, Endpoint, IngressAddress, IpFamily, MatchOption, Pattern, Peering, Policy,
     PrefixRange, RouteAction, RouteCondition, Selector, SetOption, Statement, TrafficPolicy,
 };
 use proptest::prelude::*;
@@ -208,6 +208,24 @@ fn incomplete_or_damaged_endpoints_leave_the_snapshot_before_them() {
         assert_eq!(KeptSnapshot::read(&version, &damaged), expected);
         assert_eq!(KeptSnapshot::read(&version, &after[..place]), expected);
     }
+}
+
+#[test]
+fn huge_snapshot_leaves_no_file_until_it_has_shrunk() {
+    let temp = TempDir::new();
+    let mut saver = Saver::new(&temp);
+    saver.save_pods(0);
+
+    let mut huge = saver.kept.clone();
+    let endpoint = Endpoint { node: Some("n".repeat(33 << 20).as_str().into()), ..site::endpoint(0, 0) };
+    let endpoints = Arc::new(Endpoints::new(vec![endpoint]));
+    Arc::make_mut(&mut huge.objects).endpoints.insert(ServiceId::new("default", "s0"), endpoints);
+    assert!(huge.new_endpoints_since(&saver.kept).is_some(), "the limit must also apply to an appended record");
+    let error = saver.file.save(&saver.directory, Arc::new(huge), saver.now).unwrap_err();
+    assert!(error.to_string().contains("larger than 32 MiB"), "{error}");
+    assert_eq!(saver.directory.read(SNAPSHOT).unwrap(), None);
+
+    saver.save_pods(1);
 }
 
 #[test]
