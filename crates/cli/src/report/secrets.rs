@@ -2,9 +2,10 @@
 //!
 //! Each place that can have a secret is emptied: fields with passwords, foreign annotations, environment variables, and
 //! the parts of a policy file that ironlb does not use. The passwords of BgpPeers and of the policy file are also
-//! removed from all other texts.
+//! removed from all other texts. Sharing keys become numbers.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use ironlb_model::Request;
 use serde_json::Value;
@@ -34,9 +35,29 @@ pub(super) enum Content {
 }
 
 /// The text of each file, without secrets and without control characters.
-pub(super) fn redact(collected: Collected) -> Vec<(String, String)> {
+pub(super) fn redact(mut collected: Collected) -> Vec<(String, String)> {
+    number_sharing_keys(&mut collected);
     let passwords = passwords(&collected);
     collected.into_iter().map(|(name, content)| (name, redact_content(content, &passwords))).collect()
+}
+
+/// Equal keys get equal numbers, in the order of their first use. A hash would let a reader test guesses.
+fn number_sharing_keys(collected: &mut Collected) {
+    let mut numbers: BTreeMap<String, usize> = BTreeMap::new();
+    for (_, content) in collected {
+        let Content::Objects(objects) = content else { continue };
+        for annotations in objects.iter_mut().filter_map(|object| object.pointer_mut("/metadata/annotations")) {
+            for (_, name) in Request::SharingKey.annotations() {
+                // The controller also ignores an empty key, and the spaces around a key.
+                if let Some(Value::String(key)) = annotations.get_mut(name)
+                    && !key.trim().is_empty()
+                {
+                    let next = numbers.len() + 1;
+                    *key = format!("key-{}", numbers.entry(key.trim().to_owned()).or_insert(next));
+                }
+            }
+        }
+    }
 }
 
 fn redact_content(content: Content, passwords: &[String]) -> String {
@@ -250,5 +271,15 @@ mod tests {
         ] {
             assert!(all.contains(kept), "{kept} is missing in {all}");
         }
+    }
+
+    #[test]
+    fn equal_sharing_keys_get_equal_numbers() {
+        let services = |keys: [&str; 5]| -> Vec<Value> {
+            let annotations = Request::SharingKey.annotations().zip(keys);
+            annotations.map(|((_, name), key)| json!({"metadata": {"annotations": {name: key}}})).collect()
+        };
+        let files = redact(vec![(String::new(), Content::Objects(services(["web", "dns", " web", "", "key-1"])))]);
+        assert_eq!(files[0].1, json_text(&services(["key-1", "key-2", "key-1", "", "key-3"]).into()));
     }
 }
