@@ -96,7 +96,8 @@ mod tests {
             DuplicateNeighbor DuplicateNodeAddress DuplicateRouterId EipExhausted EipNotFound EipOverlap \
             EipUnavailable Established External ExternalIpConflict FieldIgnored Forbidden GatewayUnusable \
             GracefulRestartDisabled InfrastructureAddress InterfaceDown InterfaceNotFound InvalidField KubeProxyDown \
-            Layer2 Layer2AndBgp MissingHelloKey MissingHellos MultipleResponders NftablesRulesMissing NoArpReply \
+            Layer2 Layer2AndBgp MissingHelloKey MissingHellos MultipleResponders NftablesRulesMissing \
+            NftablesRulesStuck NoArpReply \
             NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFreeAddress NoLocalEndpoint NoLongerSelected \
             NoMatchingEip NoSourceAddress NodeAddressWithIpvs NodeDrained NodeExcluded NodeNotOnSubnet NodeNotReady \
             NodeNotSelected NotAnnounced NotServed NotYetAnnounced OOMKilled OnNode OpenElbRunning OptInAnnotation \

@@ -26,9 +26,9 @@ use ironlb_rules::{
     RulePlan,
 };
 use ironlb_telemetry::fields;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tracing::{debug, info, warn};
+use tracing::{debug, error, info, warn};
 
 pub(crate) use self::missing::MissingRules;
 use self::missing::Obstacles;
@@ -56,6 +56,10 @@ const KEPT_FOR: Duration = Duration::from_secs(15);
 /// marks are harmless.
 const REMOVED_WITHIN: Duration = Duration::from_secs(2);
 
+/// The loop is reported as stuck after this long without a check. Chosen: a transaction can wait for kube-proxy, whose
+/// full sync takes up to a minute in a very large cluster.
+const STUCK_AFTER: Duration = Duration::from_mins(2);
+
 /// The speaker's flags for the rules.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RuleSettings {
@@ -81,6 +85,8 @@ pub(crate) struct RulesStatus {
     pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
     /// Set while nodes with pods do not answer pings: these nodes, and since when.
     pub(crate) uncovered: Option<(BTreeSet<NodeName>, WallTime)>,
+    /// Set while the loop makes no progress, with the time of the discovery. The other fields are then out of date.
+    pub(crate) stuck: Option<WallTime>,
     is_enabled: bool,
     gateway_table_error: Option<String>,
     refused_gateways: BTreeMap<IpAddr, String>,
@@ -119,7 +125,7 @@ impl NodeRules {
 
         if is_enabled {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            let (running, ended) = oneshot::channel::<()>();
+            let monitor = report_if_stuck(packets.clone(), status_sender.clone());
             std::thread::Builder::new().name("nftables".to_owned()).spawn(move || {
                 let routing = Routing::new(state.as_ref());
                 let channels = Channels {
@@ -131,10 +137,9 @@ impl NodeRules {
                     plans: plans_sender,
                 };
                 runtime.block_on(async { RulesLoop::new(settings, id, channels, routing).await.run().await });
-                drop(running);
             })?;
             tasks.spawn(async move {
-                let _ = ended.await;
+                monitor.await;
                 "nftables rules"
             });
         }
@@ -147,6 +152,24 @@ impl NodeRules {
         async move {
             // The loop closes the channel at its end.
             let _ = tokio::time::timeout(REMOVED_WITHIN, status.wait_for(|_| false)).await;
+        }
+    }
+}
+
+/// Runs outside the loop's thread, until the loop has ended. Each check sends the packet counters, which shows progress.
+///
+/// A stuck loop must not fail a health check or the Lease. All nodes get the same input, so all addresses could stop
+/// together.
+async fn report_if_stuck(mut checks: watch::Receiver<Packets>, status: watch::Sender<RulesStatus>) {
+    loop {
+        match tokio::time::timeout(STUCK_AFTER, checks.changed()).await {
+            Ok(Ok(())) => (),
+            Ok(Err(_closed)) => return,
+            Err(_elapsed) => {
+                error!("the thread that updates the nftables rules is stuck; still announcing, with the old rules");
+                // The loop replaces the whole status when it continues.
+                status.send_modify(|status| _ = status.stuck.get_or_insert_with(clock::wall_time));
+            }
         }
     }
 }
@@ -560,5 +583,29 @@ impl RulesStatus {
             warn!(detail = %missing, "some nftables rules are missing; still announcing");
         }
         self.missing = missing.map(|missing| (missing, clock::wall_time()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn loop_without_progress_is_reported_and_nothing_else_changes() {
+        let working = RulesStatus { forwards: IpFamily::ALL.into(), ..RulesStatus::default() };
+        let (checks, status) = (watch::Sender::new(Packets::default()), watch::Sender::new(working.clone()));
+        let monitor = tokio::spawn(report_if_stuck(checks.subscribe(), status.clone()));
+        for _ in 0..5 {
+            tokio::time::sleep(STUCK_AFTER / 2).await;
+            checks.send_replace(Packets::default());
+        }
+        assert_eq!(*status.borrow(), working);
+
+        tokio::time::sleep(STUCK_AFTER * 100).await;
+        assert!(status.borrow().stuck.is_some());
+        assert_eq!(RulesStatus { stuck: None, ..status.borrow().clone() }, working);
+        assert!(!monitor.is_finished(), "the end of this task ends the process");
+        drop(checks);
+        monitor.await.unwrap();
     }
 }

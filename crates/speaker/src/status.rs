@@ -33,6 +33,7 @@ pub(crate) struct SpeakerFacts {
     /// Set if this speaker never had a key, with the time of its start.
     pub(crate) missing_key: Option<(NoKey, WallTime)>,
     pub(crate) missing_rules: Option<(MissingRules, WallTime)>,
+    pub(crate) stuck_rules: Option<WallTime>,
     /// Set while pod failover avoids the pods of these nodes.
     pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
     /// Set while these nodes do not answer the pings of pod failover.
@@ -75,6 +76,7 @@ impl SpeakerFacts {
             self.missing_rules
                 .as_ref()
                 .map(|(cause, since)| problem(Reason::NftablesRulesMissing, cause.to_string(), since)),
+            self.stuck_rules.as_ref().map(stuck_rules),
             self.avoided.as_ref().map(pod_failover),
             self.uncovered.as_ref().map(unanswered_pings),
             self.unwritten_summary.as_ref().map(unwritten_summary),
@@ -290,6 +292,12 @@ fn unstable_hellos((cause, since): &(Instability, WallTime)) -> Condition {
         ),
     };
     problem(Reason::UnstableHellos, message, since)
+}
+
+fn stuck_rules(since: &WallTime) -> Condition {
+    let message = "the thread that updates the nftables rules has made no progress for at least two minutes; delete \
+                   this node's speaker pod";
+    problem(Reason::NftablesRulesStuck, message.to_owned(), since)
 }
 
 /// A short and a long outage have the same text, so that this change causes no write on each node.

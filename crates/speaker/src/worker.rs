@@ -384,6 +384,7 @@ impl Worker {
 
         SpeakerFacts {
             missing_rules: rules.missing,
+            stuck_rules: rules.stuck,
             avoided: rules.avoided,
             uncovered: rules.uncovered,
             unwritten_summary: self.context.writes.problem_of_summary(),

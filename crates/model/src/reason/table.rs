@@ -197,6 +197,9 @@ reasons! {
              failover, SYN retry or ping.",
             "Follow the instructions in the message. This is normal without kube-proxy.",
             "connections.md";
+        NftablesRulesStuck: Warning, "The node announces its addresses, but no longer updates its nftables rules. Old \
+             rules can send connections to pods that are gone.",
+            "Run `ironlb report` for a bug report, and read the node's kernel log. Then delete the speaker's pod.";
         PodFailoverActive: Warning, "The node keeps new connections away from the pods of another node, which does not \
              answer or has only just returned. The other pods get their load.",
             "Unless the node in the message is back, check its power, its links, and that its firewall allows pings. This \
