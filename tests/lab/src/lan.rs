@@ -56,6 +56,8 @@ pub(crate) fn attach(host: &Address, all: &[Address]) -> Result<()> {
             ("ipv6/conf/all/forwarding", forwards),
             ("ipv4/conf/all/rp_filter", "0"),
             ("ipv4/conf/default/rp_filter", "0"),
+            // The interface has already inherited the machine's default, which is 2 on Ubuntu.
+            ("ipv4/conf/eth0/rp_filter", "0"),
             // The gateway is an unnecessary hop between two hosts of the LAN. Hosts must not learn a shorter route from
             // it.
             ("ipv4/conf/all/send_redirects", "0"),
@@ -130,8 +132,10 @@ fn attach_client(router: &str, router_client: &RouterClient) -> Result<()> {
     run("ip", &["netns", "add", client], "")?;
     let cable = format!("link add {CLIENT_SIDE} type veth peer name {NIC} netns {client}\n");
     run("ip", &["-n", router, "-batch", "-"], &cable)?;
-    let no_duplicates: [(&str, &str); 2] = [("ipv6/conf/default/accept_dad", "0"), ("ipv4/conf/all/rp_filter", "0")];
-    set_kernel(client, &no_duplicates)?;
+    set_kernel(
+        client,
+        &[("ipv6/conf/default/accept_dad", "0"), ("ipv4/conf/all/rp_filter", "0"), ("ipv4/conf/eth0/rp_filter", "0")],
+    )?;
     let (gateway, own) = (router_client.addresses(1), router_client.addresses(2));
     let router_side = format!(
         "link set {CLIENT_SIDE} up\naddress add {}/24 dev {CLIENT_SIDE}\naddress add {}/64 dev {CLIENT_SIDE} nodad\n",

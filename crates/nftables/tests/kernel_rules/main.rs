@@ -135,7 +135,7 @@ fn only_the_control_of_a_path_probe_passes_a_filter_that_drops_forwarded_packets
             host.sh(&format!("nft delete table {family} wall"));
         }
         assert_eq!([RECEIVED, SENT].map(|counter| tables[0].packets(counter)), [Some(0); 2]);
-        assert_eq!([1, 3].map(|n| site.node(n).sh("conntrack -L -p tcp")), ["", ""]);
+        assert_eq!([1, 3].map(|n| site.tcp_entries(n)), ["", ""]);
     }
 }
 
@@ -200,7 +200,7 @@ fn a_connection_that_arrived_before_the_rules_of_kube_proxy_does_not_hang() {
             site.route_to(2);
             std::io::Write::write_all(&mut &stream, &[1]).unwrap();
             let entry = format!("sport={} ", stream.local_addr().unwrap().port());
-            wait_until("node 2 has an entry", || site.node(2).sh("cat /proc/net/nf_conntrack").contains(&entry));
+            wait_until("node 2 has an entry", || site.tcp_entries(2).contains(&entry));
             site.proxy(2, &format!("dnat to {}", site.address(2, 2)));
             let mut rules = with_hop(site.rules(2), |hop| hop.next = is_known.then(|| site.address(0, 1)));
             rules.hops.as_mut().unwrap().retain(|_| has_ring);
@@ -244,7 +244,8 @@ fn a_repeated_syn_gets_another_pod_and_the_timeouts_of_the_node() {
         );
         let table = site.load(1, "t", Feature::Retry, &site.rules(1));
         let _connection = site.open();
-        assert!(site.node(1).sh("grep ESTABLISHED /proc/net/nf_conntrack").contains(" 6 77"));
+        let entries = site.tcp_entries(1);
+        assert!(entries.lines().any(|entry| entry.contains("ESTABLISHED") && entry.contains(" 6 77")), "{entries}");
         drop(table);
         wait_until("the table is gone", || site.node(1).sh("nft list tables").lines().count() == 1);
         assert!(

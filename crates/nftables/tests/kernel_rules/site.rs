@@ -127,6 +127,11 @@ impl Site {
         ));
     }
 
+    /// The conntrack entries of node `n`, one in each line. Ubuntu's kernels have no file for them in `/proc`.
+    pub(crate) fn tcp_entries(&self, n: u8) -> String {
+        self.node(n).sh(&format!("conntrack -L -p tcp -f {}", self.pick("ipv4", "ipv6")))
+    }
+
     pub(crate) fn route_to(&self, n: u8) {
         self.client.sh(&format!("ip route replace default via {}", self.address(0, n)));
     }
