@@ -74,6 +74,8 @@ declare -A rustup_sha256=(
     [aarch64]=e3853c5a252fca15252d07cb23a1bdd9377a8c6f3efa01531109281ae47f841c
 )
 
+# For messages from inside `quietly`.
+exec 3>&1
 say() { printf 'prerequisites: %s\n' "$*"; }
 fail() {
     printf 'prerequisites: %s\n' "$@" >&2
@@ -96,6 +98,25 @@ quietly() {
     tail -n 20 "$log" >&2
     rm -f "$log"
     return 1
+}
+
+# Runs apt-get, and prints its output if it fails. On a new machine, automatic updates often hold a lock for minutes.
+# DPkg::Lock::Timeout would not wait for the locks of the package lists and the downloads.
+apt_get() {
+    local output is_reported='' deadline=$((SECONDS + 600))
+    until output=$(LC_ALL=C apt-get "$@" </dev/null 2>&1); do
+        if [[ $output != *'Could not get lock'* ]] || ((SECONDS > deadline)); then
+            printf '%s\n' "$output"
+            return 1
+        fi
+        [[ $is_reported ]] || say 'another program is using apt; waiting for up to 10 minutes' >&3
+        is_reported=yes
+        sleep 5
+    done
+}
+
+update_package_lists() {
+    quietly apt_get update || fail 'apt-get update failed (see above): is there a network, and are the package sources correct?'
 }
 
 # Prints the packages of those needs that are missing.
@@ -134,7 +155,7 @@ debian_packages() {
         return
     fi
     [[ $(id -u) == 0 ]] || fail 'packages are missing, and only root can install them. Run this command, then run make again:' \
-        "sudo sh -c 'apt-get update && apt-get install --yes --no-install-recommends ${missing[*]}'"
+        "sudo sh -c 'apt-get update && NEEDRESTART_SUSPEND=1 apt-get install --yes --no-install-recommends ${missing[*]}'"
 
     say "installing Debian packages: ${missing[*]}"
     for service in "${services[@]}"; do
@@ -147,12 +168,12 @@ debian_packages() {
         printf '#!/bin/sh\n[ -z "$IRONLB_INSTALLS" ] || exit 101\n' >"$policy"
         chmod +x "$policy"
     fi
-    export DEBIAN_FRONTEND=noninteractive IRONLB_INSTALLS=1
-    # On a new machine, automatic updates often hold the lock.
-    local install=(apt-get install --yes --no-remove --no-install-recommends -o DPkg::Lock::Timeout=300 "${missing[@]}")
+    # On Ubuntu Server, needrestart would restart each service that uses an outdated library.
+    export DEBIAN_FRONTEND=noninteractive IRONLB_INSTALLS=1 NEEDRESTART_SUSPEND=1
+    local install=(apt_get install --yes --no-remove --no-install-recommends "${missing[@]}")
     # Without package lists the first attempt fails at once. Old lists usually work.
-    if ! "${install[@]}" </dev/null >/dev/null 2>&1; then
-        quietly apt-get update || fail "apt-get update failed: is there a network, and are the package sources correct?"
+    if ! "${install[@]}" >/dev/null; then
+        update_package_lists
         quietly "${install[@]}" || fail "apt-get could not install: ${missing[*]} (its last lines are above)"
     fi
     after_install
@@ -249,7 +270,7 @@ guest_kernel() {
     local directory=$cache/kernel package
     [[ ! -d $directory ]] || return 0
     say "downloading Debian's kernel and BusyBox into $directory (70 MB; they are not installed)"
-    quietly apt-get update || fail "apt-get update failed: is there a network, and are the package sources correct?"
+    update_package_lists
     package=$(apt-cache depends linux-image-amd64 | awk '$1 == "Depends:" && $2 ~ /^linux-image-/ { print $2 }') || true
     [[ $package ]] || fail 'apt knows no package linux-image-amd64: the guest needs the kernel of Debian'
     rm -rf "$directory.new" && mkdir -p "$directory.new"
