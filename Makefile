@@ -66,8 +66,9 @@ platform:
 	@scripts/platform.sh >/dev/null
 platform-site:
 	@IRONLB_REQUIRE_SITE=1 scripts/platform.sh
+test-rest test-all test-lab test-e2e soak: SITES = $(if $(ONLY),,several)
 machine: prerequisites
-	@scripts/machine.sh
+	@scripts/machine.sh $(SITES)
 root:
 	@$(if $(filter 0,$(shell id -u)),,$(error This needs root, because it makes network namespaces. Run `sudo make $(strip $(MAKECMDGOALS) $(MAKEOVERRIDES))`))
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# machine.sh: checks that the kernel, the memory and the disk can hold a site, before the long build.
+# machine.sh [several]: checks that the kernel, the memory and the disk can hold a site, before the long build.
 # Lists all that is missing. Needs root, and the packages of scripts/prerequisites.sh.
+# `several` is for a suite that runs several sites at the same time.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 status=0
@@ -43,6 +44,18 @@ if [[ ! -d $target/debug ]]; then
     free_gb=$(($(df --output=avail --block-size=1M "$parent" | tail -n 1) / 1024))
     ((free_gb >= build_gb)) \
         || lacks "$build_gb GB for the build in $target, but $free_gb GB are free. CARGO_TARGET_DIR names another directory."
+fi
+
+# A site needs 28 inotify instances. With cgroup v2, containerd adds some for each pod. Only a warning, because that is an estimate.
+instances=32
+[[ ! -e /sys/fs/cgroup/cgroup.controllers ]] || instances=128
+# The number of sites is that of scripts/parallel_tests.py.
+processors=$(nproc)
+[[ ${1:-} != several ]] || instances=$((instances * (processors < 2 ? 2 : processors > 4 ? 4 : processors)))
+limit=$(sysctl --values fs.inotify.max_user_instances)
+if ((limit < instances)); then
+    echo "machine: this run may need $instances inotify instances, but the limit is $limit, so pods may not start." \
+        'To raise it until the next boot, run `sudo sysctl fs.inotify.max_user_instances=1024`.' >&2
 fi
 
 # Only a warning, because a profile may allow the lab's paths, and Layer 2 needs no router.
