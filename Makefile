@@ -33,11 +33,15 @@ export IRONLB_IMAGES ?= $(abspath $(LAB_IMAGES))
 endif
 # `make demo KEEP=1` does not remove the cluster.
 export KEEP
-# If no site can run on this machine, `make demo` and `make test` do what they can without one. IRONLB_REQUIRE_SITE=1 forbids that.
+# If no site can run on this machine, `make demo` and `make test` do what they can without one. So does `make test` if it cannot download
+# Kubernetes. IRONLB_REQUIRE_SITE=1 forbids both.
 WHY_NO_SITE = $(shell KUBERNETES='$(KUBERNETES)' scripts/platform.sh)
 test-rest test-all demo-recording: export IRONLB_REQUIRE_SITE = 1
 
 PART := scripts/part.sh
+LAB_PROGRAMS := kubernetes etcd helm
+# An exit status of scripts/programs.sh.
+DOWNLOAD_FAILED := 69
 # The programs that `make lab-images` builds. `cargo run --package` would compile the dependencies again, with other features.
 BUILT = $(or $(CARGO_TARGET_DIR),target)/debug
 
@@ -147,14 +151,21 @@ SHORT_SCRIPTS = $(if $(filter 1/%,$(SHARD)),test-chart test-image-writer)
 LONG_SCRIPTS = $(if $(filter 1/%,$(SHARD)),test-monitoring demo-small demo-site)
 TEST_PROGRAMS = scripts/with-lab.sh scripts/parallel_tests.py --shard $(SHARD)
 
-.PHONY: test test-short test-small test-rest test-all test-unit test-chart test-monitoring test-image-writer test-lab test-interop test-e2e
+.PHONY: test test-short test-small test-without-kubernetes test-rest test-all test-unit test-chart test-monitoring test-image-writer test-lab test-interop test-e2e
 ifeq ($(KUBERNETES),1.23)
 # Most other tests need admission policies or CEL rules.
 ONLY = quick-start take-over
 test test-rest test-all: test-e2e
 else
 test: platform ## the short tests, and one site with allocation, failover, a drain and BGP; without privileges: test-small
-	@$(MAKE) $(if $(WHY_NO_SITE),test-small,test-short)
+	@$(MAKE) $(if $(WHY_NO_SITE),prerequisites-small,prerequisites)
+	@if scripts/programs.sh $(LAB_PROGRAMS) >/dev/null; then $(MAKE) $(if $(WHY_NO_SITE),test-small,test-short); \
+	elif [[ $$? == $(DOWNLOAD_FAILED) && $${IRONLB_REQUIRE_SITE:-0} == 0 ]]; then $(MAKE) test-without-kubernetes; \
+	else exit 1; fi
+
+test-without-kubernetes: $(filter-out test-chart,$(SHORT_SCRIPTS))
+	@$(PART) 'tests that need neither Kubernetes, etcd nor Helm' scripts/parallel_tests.py --shard $(SHARD) --suite short --without-kubernetes \
+	    $(if $(WHY_NO_SITE),--unprivileged '$(WHY_NO_SITE)')
 
 test-short: machine lab-bin $(SHORT_SCRIPTS) lab-images
 	@$(PART) 'tests without a site, and the main paths' $(TEST_PROGRAMS) --suite short
@@ -203,7 +214,7 @@ endif
 
 .PHONY: lab-bin monitoring-bin lab-images
 lab-bin: ## download Kubernetes, etcd and Helm for the lab; KUBERNETES=1.23, 1.31 or 1.37 chooses another version
-	@$(PART) 'Kubernetes, etcd and Helm' scripts/programs.sh kubernetes etcd helm
+	@$(PART) 'Kubernetes, etcd and Helm' scripts/programs.sh $(LAB_PROGRAMS)
 
 monitoring-bin:
 	@$(PART) 'schemas of Grafana and of the Prometheus operator' scripts/programs.sh monitoring
@@ -248,7 +259,7 @@ endif
 
 # --- demo -----------------------------------------------------------------------------------------------------------------
 
-.PHONY: demo demo-site demo-small prerequisites-demo demo-down
+.PHONY: demo demo-site demo-small prerequisites-demo demo-bin demo-down
 demo: platform ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it; without privileges: demo-small
 	@$(MAKE) $(if $(WHY_NO_SITE),demo-small,demo-site)
 
@@ -256,13 +267,16 @@ demo-small: platform ## only an API server and the controller; needs no privileg
 	@echo 'This is the small demo: Services get addresses, but nothing announces them.'
 	@$(if $(WHY_NO_SITE),echo 'Nodes and routers cannot start because $(WHY_NO_SITE).')
 	@echo 'To see failover and BGP too, run `sudo make demo` on a machine or a virtual machine with Debian (docs/demo.md).'
-	@$(MAKE) prerequisites-small lab-bin
+	@$(MAKE) prerequisites-small demo-bin
 	@$(PART) 'build ironlb and the demo' scripts/images.sh dev '$(CACHE)/demo'
 	@scripts/with-lab.sh '$(BUILT)/demo' small
 
-demo-site: platform-site prerequisites-demo lab-bin
+demo-site: platform-site prerequisites-demo demo-bin
 	@$(PART) 'build ironlb and the demo' scripts/images.sh dev '$(CACHE)/demo' ironlb backend pause demo
 	@IRONLB_IMAGES='$(CACHE)/demo' scripts/with-lab.sh '$(CACHE)/demo/demo'
+
+demo-bin:
+	@$(MAKE) lab-bin || { echo 'The demo cannot run without these programs. docs/demo.md has a recording, and says how to use a mirror.' >&2; exit 1; }
 
 prerequisites-demo:
 	@scripts/prerequisites.sh demo

@@ -11,6 +11,7 @@ each test once.
 sites come first, so they get different shards.
 
 --unprivileged REASON leaves out the tests that need root, and names them in the last lines with the reason.
+--without-kubernetes does the same for the tests that need Kubernetes, etcd or Helm.
 
 `cargo test` leaves out the programs with `test = false`, which need root or the lab. This script runs them too.
 
@@ -65,6 +66,13 @@ PRIVILEGED = {
     "kernel_rules": "the nftables rules in the kernel",
     "instruments": "the measuring tools of the lab",
 }
+# The same for the downloads of scripts/programs.sh. The Makefile leaves out `test-chart`.
+WITH_KUBERNETES = {
+    "main_paths": PRIVILEGED["main_paths"],
+    "real": "watches, writes and permissions with a real API server",
+    "lagging": "the controller with a slow API server",
+    "test-chart": "the Helm chart",
+}
 # The tests that need the address ::1, which many containers lack.
 IPV6_TESTS = [
     "answers_name_pod_and_node_on_both_families",
@@ -105,10 +113,14 @@ def has_ipv6_loopback():
     return True
 
 
-def print_left_out(reason, ipv6_tests):
-    print(f"\nThese test programs were left out, because {reason or 'they need root'}:")
-    for name, subject in PRIVILEGED.items():
+def print_left_out(reason, subjects):
+    print(f"\nThese test programs were left out, because {reason}:")
+    for name, subject in subjects.items():
         print(f"  {name}: {subject}")
+
+
+def print_privileged(reason, ipv6_tests):
+    print_left_out(reason or "they need root", PRIVILEGED)
     if ipv6_tests:
         print(f"These tests were left out, because this machine lacks the address ::1: {', '.join(ipv6_tests)}")
     print("To run them, use `sudo make test` on a machine or a virtual machine with Debian.")
@@ -198,6 +210,7 @@ def main():
     parser.add_argument("--suite", choices=["short", "rest", "all"], default="all")
     parser.add_argument("--shard", type=shard, default="1/1")
     parser.add_argument("--unprivileged")
+    parser.add_argument("--without-kubernetes", action="store_true")
     parser.add_argument("directories", nargs="*")
     arguments = parser.parse_args()
     wanted, (number, total) = arguments.directories, arguments.shard
@@ -205,6 +218,8 @@ def main():
     is_unprivileged = arguments.unprivileged is not None
     if is_unprivileged:
         programs = [program for program in programs if program.name not in PRIVILEGED]
+    if arguments.without_kubernetes:
+        programs = [program for program in programs if program.name not in WITH_KUBERNETES]
     skipped = IPV6_TESTS if is_unprivileged and not has_ipv6_loopback() else []
     programs = sorted(programs, key=order)[number - 1 :: total]
     executables = build(programs)
@@ -241,7 +256,10 @@ def main():
     passed, broken, ignored = (sum(column) for column in zip(*results)) if results else (0, 0, 0)
     print(f"{passed} passed, {broken} failed, {ignored} ignored in {len(results)} runs; failed: {', '.join(failed) or 'none'}")
     if is_unprivileged:
-        print_left_out(arguments.unprivileged, skipped)
+        print_privileged(arguments.unprivileged, skipped)
+    if arguments.without_kubernetes:
+        print_left_out("Kubernetes, etcd or Helm could not be downloaded", WITH_KUBERNETES)
+        print("To run them, allow access to conda-forge and PyPI, or name mirrors: make test CONDA_FORGE=URL PIP_INDEX_URL=URL")
     sys.exit(bool(failed or broken or ignored or not passed))
 
 

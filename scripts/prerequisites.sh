@@ -43,7 +43,7 @@ image_needs=(musl-gcc=musl-tools)
 # Each fuzz target contains libFuzzer, which is C++.
 fuzz_needs=('g++=g++')
 pip_needs=(pip3=python3-pip)
-unpack_needs=(/etc/ssl/certs/ca-certificates.crt=ca-certificates python3=python3 zstd=zstd bzip2=bzip2)
+unpack_needs=(/etc/ssl/certs/ca-certificates.crt=ca-certificates curl=curl python3=python3 zstd=zstd bzip2=bzip2)
 # What the build and scripts/programs.sh need. They are in one list, so that a user without root gets one command for all of them.
 small_needs=("${build_needs[@]}" "${unpack_needs[@]}" /bin/kill=procps)
 command -v micromamba >/dev/null || small_needs+=("${pip_needs[@]}")

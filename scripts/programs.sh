@@ -5,6 +5,8 @@
 # The conda client is micromamba if it is installed. Otherwise pip puts py-rattler into the cache. CONDA_FORGE=URL names a mirror.
 #
 # KUBERNETES chooses the version of `kubernetes`, and the directory. The newest version is built from source, and so is `monitoring`.
+#
+# The exit status is 69 if a download fails, so that `make test` can go on without it. Other errors, such as a wrong checksum, give 1.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -43,6 +45,15 @@ kubernetes=${KUBERNETES:-$default_kubernetes}
 
 say() { printf 'programs: %s\n' "$*" >&2; }
 fail() { say "$*" && exit 1; }
+unavailable() { say "$*" && exit 69; }
+
+# answers URL: false if the server stays silent, as behind a firewall that drops packets. The conda clients would wait for minutes.
+# They report all other errors themselves.
+answers() {
+    local status=0 timed_out=28
+    curl --head --silent --location --max-time 25 --output /dev/null "$1" || status=$?
+    ((status != timed_out)) || { say 'the server has not answered for 25 s' && return 1; }
+}
 
 # One download or build at a time. A run that finds all its programs waits for none.
 lock() {
@@ -51,12 +62,19 @@ lock() {
 
 # fetch_with_micromamba PACKAGE FILE
 fetch_with_micromamba() {
-    local root=$cache/micromamba spec archive
+    local root=$cache/micromamba spec archive url errors
+    url=$(CONDA_CHANNELS=$channel micromamba info --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["channels"][0])')
+    answers "$url/$1" || return
     # NAME-VERSION-BUILD.conda becomes NAME==VERSION=BUILD.
     spec=$(sed -E 's/-([^-]+)-([^-]+)\.(conda|tar\.bz2)$/==\1=\2/' <<<"$1")
     # Not --quiet, because that hides errors too.
-    CONDA_PKGS_DIRS=$root/pkgs micromamba create --yes --root-prefix "$root" --name download --download-only --no-deps \
-        --log-level error --override-channels --channel "$channel" "$spec" </dev/null >/dev/null || return
+    if ! errors=$(CONDA_PKGS_DIRS=$root/pkgs micromamba create --yes --root-prefix "$root" --name download --download-only --no-deps \
+        --log-level error --override-channels --channel "$channel" "$spec" </dev/null 2>&1 >/dev/null); then
+        printf '%s\n' "$errors" >&2
+        # micromamba compares the package with the channel's index before this script can check it.
+        ! grep -qiE 'File not valid|incorrect download' <<<"$errors" || fail "$1 does not have the checksum that its channel lists"
+        return 1
+    fi
     archive=$(find "$root/pkgs" -name "$1" -print -quit)
     mv "$archive" "$2" || return
     # The channel's index stays for the next package.
@@ -65,16 +83,22 @@ fetch_with_micromamba() {
 
 # fetch_with_rattler PACKAGE FILE
 fetch_with_rattler() {
-    local library=$cache/packages/py-rattler-$rattler_version
+    local library=$cache/packages/py-rattler-$rattler_version url errors
     if [[ ! -d $library ]]; then
         scripts/prerequisites.sh pip >&2 || exit
         rm -rf "$library.new"
-        PIP_ROOT_USER_ACTION=ignore pip3 install --quiet --no-cache-dir --only-binary :all: --target "$library.new" \
-            --requirement <(echo "py-rattler==$rattler_version --hash=sha256:$rattler_sha256") </dev/null >&2 \
-            || fail 'pip could not install py-rattler (see above). PIP_INDEX_URL=URL names a mirror. Or install micromamba.'
+        # The timeout ends only a silence, and no slow download.
+        if ! errors=$(PIP_ROOT_USER_ACTION=ignore pip3 install --quiet --no-cache-dir --only-binary :all: --target "$library.new" \
+            --timeout 15 --retries 1 --disable-pip-version-check \
+            --requirement <(echo "py-rattler==$rattler_version --hash=sha256:$rattler_sha256") </dev/null 2>&1); then
+            printf '%s\n' "$errors" >&2
+            [[ $errors != *'DO NOT MATCH THE HASHES'* ]] || fail "py-rattler does not have the SHA-256 $rattler_sha256"
+            unavailable 'pip could not install py-rattler (see above). PIP_INDEX_URL=URL names a mirror. Or install micromamba.'
+        fi
         mv -T "$library.new" "$library"
     fi
-    PYTHONPATH=$library scripts/conda-download.py "$channel" "linux-64/$1" "$2"
+    url=$(PYTHONPATH=$library python3 -c 'import rattler, sys; print(rattler.Channel(sys.argv[1]).base_url)' "$channel")linux-64/$1
+    answers "$url" && PYTHONPATH=$library scripts/conda-download.py "$url" "$2"
 }
 
 # download PACKAGE SHA256 PROGRAM...: unpacks these programs into $cache/packages/PACKAGE.
@@ -86,7 +110,7 @@ download() {
     scripts/prerequisites.sh unpack >&2
     say "downloading $package from conda-forge"
     rm -rf "$work" && mkdir -p "$work"
-    "$fetch" "$package" "$work/archive" || fail "$package could not be downloaded or stored (see above). CONDA_FORGE=URL names a mirror."
+    "$fetch" "$package" "$work/archive" || unavailable "$package could not be downloaded or stored (see above). CONDA_FORGE=URL names a mirror."
     sha256sum --check --status <<<"$sha256  $work/archive" || fail "$package does not have the SHA-256 $sha256"
     if [[ $package == *.conda ]]; then
         python3 -m zipfile --extract "$work/archive" "$work"
