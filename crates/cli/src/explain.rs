@@ -6,8 +6,8 @@ mod words;
 
 use anyhow::bail;
 use ironlb_diagnose::{Explanation, explain};
-use ironlb_k8s::once::{EndpointsOf, read_cluster};
-use ironlb_model::{Missing, Part, ServiceId, Snapshot};
+use ironlb_k8s::once::{EndpointsOf, leader, read_cluster};
+use ironlb_model::{Leader, Missing, Part, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running};
 use crate::output::print;
@@ -32,6 +32,8 @@ pub(crate) struct Args {
 pub(crate) struct Page<'a> {
     pub(crate) explanation: &'a Explanation,
     pub(crate) running: &'a Running,
+    /// The holder of the controller's Lease. It is read only if there is no Deployment.
+    pub(crate) leader: Option<&'a Leader>,
     pub(crate) missing: &'a [Missing],
 }
 
@@ -58,12 +60,14 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 
     let running = args.connection.settings(client).await;
     let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::One(&id)).await;
+    let has_no_deployment = running.controller.is_none() && running.missing.is_none();
+    let leader = if has_no_deployment { leader(client, &running.trusted().own).await.ok().flatten() } else { None };
     let missing: Vec<Missing> = view.missing.into_iter().chain(running.missing.clone()).collect();
 
     let Some(explanation) = explain(&view.snapshot, &id) else {
         bail!("{}", nothing_to_explain(&id, &view.snapshot, &missing, &clients.server));
     };
-    let page = Page { explanation: &explanation, running: &running, missing: &missing };
+    let page = Page { explanation: &explanation, running: &running, leader: leader.as_ref(), missing: &missing };
     Ok(print(&text::render(&page).colored())?)
 }
 

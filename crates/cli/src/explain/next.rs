@@ -75,6 +75,10 @@ fn controller_advice(page: &Page<'_>) -> Option<String> {
         return None;
     }
     let Some(controller) = &page.running.controller else {
+        // A controller can also run as a plain process.
+        if page.leader.is_some_and(|leader| !leader.is_expired()) {
+            return None;
+        }
         return Some(
             "no controller is installed (there is no Deployment ironlb-controller): install the chart".to_owned(),
         );

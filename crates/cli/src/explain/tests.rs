@@ -1,6 +1,7 @@
 //! The output for objects as the API server has them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ironlb_diagnose::explain;
 use ironlb_model::{Controller, Missing, Part, Settings, Snapshot};
@@ -74,7 +75,7 @@ fn page(snapshot: &Snapshot) -> String {
 
 fn page_with(snapshot: &Snapshot, running: &Running, missing: &[Missing]) -> String {
     let explanation = explain(snapshot, &ServiceId::new("shop", "web")).expect("the Service is there");
-    text::render(&Page { explanation: &explanation, running, missing }).to_string()
+    text::render(&Page { explanation: &explanation, running, leader: None, missing }).to_string()
 }
 
 /// Service shop/web with further metadata, spec and status, each in flow style.
@@ -414,4 +415,28 @@ fn the_error_for_a_missing_service_names_similar_services() {
     assert!(message.contains("not allowed to get services in namespace shop"), "{message}");
     let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(false)], "https://localhost");
     assert_eq!(message, "cannot read the Services at https://localhost: why");
+}
+
+#[test]
+fn a_controller_with_a_current_lease_needs_no_deployment() {
+    let explanation = explain(&objects(&[web("", "", "")]), &ServiceId::new("shop", "web")).unwrap();
+    let running = Running { controller: None, ..running() };
+    for (renewed_ago, is_missing) in [(None, true), (Some(60), true), (Some(1), false)] {
+        let leader = renewed_ago.map(|seconds| Leader {
+            holder: "laptop".to_owned(),
+            lasts: Duration::from_secs(15),
+            renewed_ago: Some(Duration::from_secs(seconds)),
+            clock_offset: 0,
+        });
+        let page = Page { explanation: &explanation, running: &running, leader: leader.as_ref(), missing: &[] };
+        assert_eq!(text::render(&page).to_string().contains("no controller is installed"), is_missing, "{leader:?}");
+    }
+}
+
+#[test]
+fn a_condition_without_a_message_ends_with_its_reason() {
+    let status = "conditions: [{type: ironlb.io/OptedIn, status: 'True', reason: OptInAnnotation, message: '', \
+                  lastTransitionTime: '2026-01-02T03:04:05Z'}]";
+    let text = page(&objects(&[web("", "", status)]));
+    assert!(text.contains("is True: OptInAnnotation\n"), "{text}");
 }

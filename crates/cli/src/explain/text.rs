@@ -229,5 +229,6 @@ fn conditions(page: &Page<'_>) -> Vec<(Tone, String)> {
 
 fn condition(condition: &Condition) -> String {
     let Condition { kind, status, reason, message } = condition;
-    format!("{kind} is {}: {reason}: {message}", status.as_str())
+    let separator = if message.is_empty() { "" } else { ": " };
+    format!("{kind} is {}: {reason}{separator}{message}", status.as_str())
 }

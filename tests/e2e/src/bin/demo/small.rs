@@ -28,7 +28,7 @@ pub(crate) async fn show() -> Result<ExitCode> {
     console.step("An API server and the controller on this machine");
     console.print("etcd, the API server and ironlb's controller are real, and listen only on 127.0.0.1.");
     console.print("There are no nodes and no speakers, so Services get addresses, but nothing announces them.");
-    let server = console.waiting("starting the API server", ApiServer::start(&[])).await.0?;
+    let server = console.waiting("waiting for etcd and the API server to start", ApiServer::start(&[])).await.0?;
     let mut demo = Demo { console, server, program: std::env::current_exe()?.with_file_name("ironlb") };
     demo.server.kubectl(&["create", "namespace", NAMESPACE])?;
     demo.ironlb(&["crds", "apply"]).await?;
@@ -65,7 +65,6 @@ impl Demo {
         let output = self.server.kubectl(&["apply", "-f", &manifest.to_string_lossy()])?;
         self.console.command("kubectl apply -f web-nowhere.yaml", &output);
         self.service_shows("web-nowhere", "False").await?;
-        self.console.print("`explain` also misses the Deployment of the controller, which is a plain process here.");
         self.ironlb(&["explain", "service", "web-nowhere"]).await?;
 
         self.console.step("A deleted Service frees its address");
@@ -84,20 +83,27 @@ impl Demo {
 
     async fn service_shows(&self, name: &str, assigned: &str) -> Result<()> {
         let field = format!(".status.conditions[?(@.type=='{ADDRESS_ASSIGNED}')].status");
-        self.show_when("service", name, &field, assigned).await
+        let outcome = if assigned == "True" { "get an address" } else { "show why it has no address" };
+        self.show_when(&format!("Service {name} to {outcome}"), ["service", name], &field, assigned).await
     }
 
     async fn eip_shows(&self, used: usize) -> Result<()> {
-        self.show_when("eip", EIP, ".status.usage", &used.to_string()).await
+        self.show_when(
+            &format!("Eip {EIP} to show a usage of {used}"),
+            ["eip", EIP],
+            ".status.usage",
+            &used.to_string(),
+        )
+        .await
     }
 
-    /// Shows the object as soon as the field with this JSON path has the value.
-    async fn show_when(&self, kind: &str, name: &str, field: &str, value: &str) -> Result<()> {
+    /// Shows the object as soon as the field with this JSON path has the value. `what` follows "waiting for".
+    async fn show_when(&self, what: &str, [kind, name]: [&str; 2], field: &str, value: &str) -> Result<()> {
         let format = format!("--output=jsonpath={{{field}}}");
-        let written = wait_for(PATIENCE, "the controller to write the status", || async {
+        let written = wait_for(PATIENCE, what, || async {
             Ok((self.server.kubectl(&["get", kind, name, &format])? == value).then_some(()))
         });
-        self.console.waiting("the controller", written).await.0?;
+        self.console.waiting(&format!("waiting for {what}"), written).await.0?;
         self.kubectl(&["get", kind, name])
     }
 
