@@ -68,6 +68,10 @@ done
 [[ $(grep -c KUBERNETES_SERVICE_HOST <<<"$everything") == "$(grep -c ' image: ' <<<"$everything")" ]] || { echo 'a container lacks extraEnv' >&2 && exit 1; }
 [[ $everything != *65532* ]] || { echo 'a pod has a fixed user, which OpenShift refuses' >&2 && exit 1; }
 
+# With this annotation, Helm passes the log of a failed hook to a function that Flux does not set. Flux's helm-controller 1.6 then
+# crashes at each attempt, and it serves all releases of the cluster.
+[[ $everything != *hook-output-log-policy* ]] || { echo 'a hook has hook-output-log-policy, so one invalid Eip would crash Flux' >&2 && exit 1; }
+
 controller=$(render --show-only templates/controller.yaml)
 [[ $controller != *emptyDir* ]] || { echo 'the controller has an emptyDir, so kubectl drain refuses to evict it' >&2 && exit 1; }
 

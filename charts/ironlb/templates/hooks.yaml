@@ -25,7 +25,7 @@
 {{- range $hooks }}
 {{- $labels := dict "root" $ "component" .component }}
 {{- $ofJob := dict "helm.sh/hook" .events "helm.sh/hook-weight" (toString .weight)
-  "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
+  "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- /* After a failure the Job stays, because it has the log. Its permissions need not stay. */}}
 {{- $ofPermissions := dict "helm.sh/hook" .events "helm.sh/hook-weight" "-10"
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}

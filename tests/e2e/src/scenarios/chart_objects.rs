@@ -47,7 +47,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
     let misspelt = helm("--set bgpConf.spec.listenPort=1790,eips.pool.spec.protocoll=layer2").await;
     let error = misspelt.err().context("Helm accepts a misspelt field")?.to_string();
-    ensure!(error.contains("Eip pool") && error.contains(".spec.protocoll"), "{error}");
+    ensure!(error.contains("ironlb-objects"), "{error}");
+    let log = site.shell(&directory, page.shell_after("If the hook fails")?).await?;
+    ensure!(log.contains("Eip pool") && log.contains(".spec.protocoll"), "{log}");
     objects_are(cluster, INSTALLED).await?;
 
     let notes = helm("--set bgpConf.spec.listenPort=null,bgpPeers.router=null").await?;
