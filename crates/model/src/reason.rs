@@ -36,6 +36,7 @@ impl Reason {
             NoLocalEndpoint => &[NodeExcluded],
             AddressUnreachable | ConnectionNotVerified => &[
                 AddressOutsideSubnet,
+                IpForwardingDisabled,
                 DefaultRouteMissing,
                 AsymmetricRouting,
                 GatewayUnusable,
@@ -95,7 +96,8 @@ mod tests {
             ConnectionNotVerified ControllerNotReady CrdMissing DefaultRouteMissing DeletionBlocked DiscardRouteMissing \
             DuplicateNeighbor DuplicateNodeAddress DuplicateRouterId EipExhausted EipNotFound EipOverlap \
             EipUnavailable Established External ExternalIpConflict FieldIgnored Forbidden GatewayUnusable \
-            GracefulRestartDisabled InfrastructureAddress InterfaceDown InterfaceNotFound InvalidField KubeProxyDown \
+            GracefulRestartDisabled InfrastructureAddress InterfaceDown InterfaceNotFound InvalidField \
+            IpForwardingDisabled KubeProxyDown \
             Layer2 Layer2AndBgp MissingHelloKey MissingHellos MultipleResponders NftablesRulesMissing \
             NftablesRulesStuck NoArpReply \
             NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFreeAddress NoLocalEndpoint NoLongerSelected \

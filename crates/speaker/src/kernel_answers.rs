@@ -9,6 +9,8 @@ use std::net::IpAddr;
 use ironlb_announce::Announcements;
 use ironlb_model::{Interface, InterfaceName, Interfaces};
 
+use crate::return_path::read_sysctl;
+
 /// The kernel of this node answers ARP for vips.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct KernelAnswers {
@@ -44,8 +46,7 @@ fn find<'i>(
 
 /// `net.ipv4.conf.INTERFACE.arp_ignore` of this node. 1 if it cannot be read, so that nothing wrong is reported.
 fn arp_ignore(interface: &str) -> u8 {
-    let path = format!("/proc/sys/net/ipv4/conf/{interface}/arp_ignore");
-    std::fs::read_to_string(path).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(1)
+    read_sysctl(&format!("net/ipv4/conf/{interface}/arp_ignore")).unwrap_or(1)
 }
 
 #[cfg(test)]

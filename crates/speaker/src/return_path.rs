@@ -58,11 +58,11 @@ pub(crate) fn unusable_gateways(
 async fn read(arrivals: &Arrivals) -> KernelPaths {
     let mut kernel = KernelPaths::default();
     let all = InterfaceName::from("all");
-    if read_sysctl(&all, "src_valid_mark") == Some(1) {
+    if read_ipv4_sysctl(&all, "src_valid_mark") == Some(1) {
         kernel.src_valid_mark = interfaces_with_routes();
     }
     for name in arrivals.keys().chain(&kernel.src_valid_mark).chain([&all]) {
-        if let Some(mode) = read_sysctl(name, "rp_filter") {
+        if let Some(mode) = read_ipv4_sysctl(name, "rp_filter") {
             kernel.rp_filter.insert(name.clone(), mode);
         }
     }
@@ -77,8 +77,13 @@ async fn read(arrivals: &Arrivals) -> KernelPaths {
     kernel
 }
 
-fn read_sysctl(interface: &InterfaceName, name: &str) -> Option<u8> {
-    fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{interface}/{name}")).ok()?.trim().parse().ok()
+fn read_ipv4_sysctl(interface: &InterfaceName, name: &str) -> Option<u8> {
+    read_sysctl(&format!("net/ipv4/conf/{interface}/{name}"))
+}
+
+/// `path` is below `/proc/sys`. `None` if the value cannot be read.
+pub(crate) fn read_sysctl(path: &str) -> Option<u8> {
+    fs::read_to_string(format!("/proc/sys/{path}")).ok()?.trim().parse().ok()
 }
 
 /// The interfaces in the main IPv4 table. The replies of pods arrive on some of them.

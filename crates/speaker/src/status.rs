@@ -27,6 +27,8 @@ pub(crate) struct SpeakerFacts {
     pub(crate) report: Arc<Report>,
     /// Set while the kernel of this node answers for vips.
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
+    /// The sysctls that turn off IP forwarding.
+    pub(crate) disabled_forwarding: Option<(String, WallTime)>,
     pub(crate) return_path: crate::return_path::Warning,
     pub(crate) unusable_gateways: UnusableGateways,
     pub(crate) unstable: Option<(Instability, WallTime)>,
@@ -65,6 +67,7 @@ impl SpeakerFacts {
         let conditions = [
             self.report.staleness.map(stale),
             self.kernel_answers.as_ref().map(answered_by_kernel),
+            self.disabled_forwarding.as_ref().map(disabled_forwarding),
             self.return_path
                 .as_ref()
                 .map(|(cause, since)| problem(Reason::AsymmetricRouting, cause.to_string(), since)),
@@ -251,6 +254,10 @@ fn answered_by_kernel((KernelAnswers { bound_to, on }, since): &(KernelAnswers, 
          pods"
     );
     problem(Reason::StrictArpDisabled, message, since)
+}
+
+fn disabled_forwarding((sysctls, since): &(String, WallTime)) -> Condition {
+    problem(Reason::IpForwardingDisabled, format!("IP forwarding is off; use sysctl to set {sysctls} to 1"), since)
 }
 
 /// Names only the first Eip, because each Eip has its own condition.

@@ -4,7 +4,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ironlb_announce::{BadReturnPath, KernelPaths, Objects, Snapshot};
+use ironlb_announce::{BadReturnPath, KernelPaths, Objects, Snapshot, forwarding_sysctls};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
@@ -70,6 +70,8 @@ struct Worker {
     decision: Option<Arc<Decision>>,
     /// Set while the kernel of this node answers for vips, with the time of its discovery.
     kernel_answers: Option<(KernelAnswers, WallTime)>,
+    /// The sysctls that turn off IP forwarding, with the time of the discovery.
+    disabled_forwarding: Option<(String, WallTime)>,
     return_path: return_path::Warning,
     unusable_gateways: return_path::UnusableGateways,
     losses: Losses,
@@ -89,6 +91,7 @@ pub(crate) async fn run(context: Context) {
         reducer: Reducer::default(),
         decision: None,
         kernel_answers: None,
+        disabled_forwarding: None,
         return_path: None,
         unusable_gateways: None,
         losses: Losses::default(),
@@ -265,6 +268,7 @@ impl Worker {
         // A change of `arp_ignore` causes no decision, so this periodic check reads it too.
         let mut has_changed = self.check_kernel_answers();
         has_changed |= self.check_losses();
+        has_changed |= self.check_ip_forwarding();
         has_changed |= self.check_return_path(kernel);
         if has_changed {
             self.write();
@@ -287,6 +291,24 @@ impl Worker {
             );
         }
         self.kernel_answers = found.map(|found| (found, clock::wall_time()));
+        true
+    }
+
+    /// True if the warning has changed.
+    fn check_ip_forwarding(&mut self) -> bool {
+        let Some(decision) = &self.decision else { return false };
+        let mut disabled =
+            forwarding_sysctls(&decision.step.announcements, &decision.report.shared, &decision.interfaces);
+        disabled.retain(|path| return_path::read_sysctl(path) == Some(0));
+        let found = (!disabled.is_empty()).then(|| disabled.join(", "));
+        if found.as_ref() == self.disabled_forwarding.as_ref().map(|(known, _)| known) {
+            return false;
+        }
+
+        if let Some(sysctls) = &found {
+            warn!(sysctls, "IP forwarding is off, so clients reach no pod through this node; still announcing");
+        }
+        self.disabled_forwarding = found.map(|found| (found, clock::wall_time()));
         true
     }
 
@@ -391,6 +413,7 @@ impl Worker {
             receives_forwarded: rules.is_receiving,
             report: report.clone(),
             kernel_answers: self.kernel_answers.clone(),
+            disabled_forwarding: self.disabled_forwarding.clone(),
             return_path: self.return_path.clone(),
             unusable_gateways: self.unusable_gateways.clone(),
             unstable: self.unstable.clone(),

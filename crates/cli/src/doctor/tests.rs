@@ -272,6 +272,7 @@ fn problems_of_nodes_are_found() {
         (reports("MissingHellos"), "Error MissingHellos"),
         (reports("NftablesRulesMissing"), "Warning NftablesRulesMissing"),
         (reports("NftablesRulesStuck"), "Warning NftablesRulesStuck"),
+        (reports("IpForwardingDisabled"), "Warning IpForwardingDisabled"),
         (reports("PingsUnanswered"), "Info PingsUnanswered"),
         (status(json!({"forwarding": {"receiving": true}, "layer2": {"owned": [{"vip": "192.0.2.100"}]}})), ""),
         (cordoned(json!({})), ""),

@@ -17,12 +17,12 @@ use crate::runner::Scenario;
 use crate::scenarios::bgp_routes::pool;
 use crate::scenarios::commands;
 use crate::scenarios::explain::contains;
-use crate::{manifests, release, web};
+use crate::{manifests, owner, release, web};
 
 /// Each node has a pod. One client is on the LAN, and one is behind FRR.
 pub const SCENARIO: Scenario = Scenario {
     name: "ipv6-only",
-    shows: "in Layer 2 and with BGP, open connections survive a drain, and new ones avoid the pod of a dead node; doctor names a missing default route",
+    shows: "in Layer 2 and with BGP, open connections survive a drain, and new ones avoid the pod of a dead node; doctor names a missing default route and disabled IP forwarding",
     first_address: 131,
     run: |ns| Box::pin(run(ns)),
 };
@@ -55,7 +55,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     restore_nodes(ns).await?;
     next_hops(ns, &[routed], 3).await?;
 
-    doctor_names_missing_route(ns).await?;
+    doctor_names_node_faults(ns).await?;
     site.node(3).cut_power().await?;
     next_hops(ns, &[routed], 2).await?;
     for (client, vip) in &clients {
@@ -87,8 +87,8 @@ async fn serve(ns: &TestNamespace<'_>, protocol: &str, address: &str) -> Result<
     Ok(vip)
 }
 
-/// The power cut restores the route.
-async fn doctor_names_missing_route(ns: &TestNamespace<'_>) -> Result<()> {
+/// The power cut restores the route and the sysctl.
+async fn doctor_names_node_faults(ns: &TestNamespace<'_>) -> Result<()> {
     let n3 = ns.cluster().site.node(3).netns();
     // The speaker needs some route to the API server's Service.
     n3.exec(&["ip", "route", "add", "fd00:96::/112", "via", "fd00::254"]).await?;
@@ -96,5 +96,9 @@ async fn doctor_names_missing_route(ns: &TestNamespace<'_>) -> Result<()> {
     wait_for(PATIENCE, "doctor to name the node", || async {
         contains(&commands::exec(ns, "doctor", 0).await?, &["DefaultRouteMissing", "Node n3: "]).map(Some)
     })
-    .await
+    .await?;
+
+    // The pod in which `doctor` runs may be on n3, and now loses the API server. So this step reads the Speaker.
+    n3.exec(&["sysctl", "-w", "net.ipv6.conf.all.forwarding=0"]).await?;
+    owner::wait_for_condition(ns.cluster(), "IpForwardingDisabled", &["n3"]).await
 }
