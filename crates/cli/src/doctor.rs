@@ -32,7 +32,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
     let mut facts = ClusterFacts::read_all(&args.connection, &clients).await;
-    // Only the suggestion to rebalance needs the endpoints, so a failure is no finding.
+    // Only two warnings need the endpoints, so a failure is no finding.
     facts.snapshot.endpoints = read_endpoints(&clients.ordinary).await.unwrap_or_default();
 
     let mut findings = examine(&facts);

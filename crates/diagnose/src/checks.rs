@@ -5,6 +5,7 @@
 mod bgp;
 mod eips;
 mod installation;
+mod interfaces;
 mod nodes;
 mod openelb;
 mod services;
@@ -17,7 +18,7 @@ use crate::finding::{Findings, Installation, ObjectFinding};
 #[must_use]
 pub fn findings(snapshot: &Snapshot, installation: &Installation) -> Vec<ObjectFinding> {
     let mut found = Findings::default();
-    for check in [installation::check, nodes::check, bgp::check, eips::check, services::check] {
+    for check in [installation::check, nodes::check, interfaces::check, bgp::check, eips::check, services::check] {
         check(snapshot, installation, &mut found);
     }
     openelb::adapt_to_migration(snapshot, installation, &mut found);

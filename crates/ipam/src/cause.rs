@@ -7,7 +7,7 @@ use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
 use ironlb_model::well_known::annotation::{ADDRESSES, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
 use ironlb_model::{
     Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port, Product, Reason,
-    RequestSource, Service, ServiceId, Sharing, Transport,
+    RequestSource, Service, ServiceId, Sharing,
 };
 
 use crate::in_use::User;
@@ -600,12 +600,7 @@ impl fmt::Display for PortText<'_> {
         if !other.is_named {
             return f.write_str("one of this Service's ports");
         }
-        let transport = match port.transport {
-            Transport::Tcp => "TCP",
-            Transport::Udp => "UDP",
-            Transport::Sctp => "SCTP",
-        };
-        write!(f, "port {}/{transport}", port.number)
+        write!(f, "port {port}")
     }
 }
 

@@ -33,9 +33,12 @@ impl Reason {
             NoFreeAddress => &[EipExhausted],
             AddressTaken => &[ReservationHeld],
             AddressOutsideSubnet => &[AddressNotInEip],
+            MultipleResponders | InfrastructureAddress => &[AddressOnInterface],
+            ServiceUnreachable => &[IpForwardingDisabled, PortWithoutEndpoints],
             NoLocalEndpoint => &[NodeExcluded],
             AddressUnreachable | ConnectionNotVerified => &[
                 AddressOutsideSubnet,
+                AddressOnInterface,
                 IpForwardingDisabled,
                 DefaultRouteMissing,
                 AsymmetricRouting,
@@ -89,7 +92,7 @@ mod tests {
     #[test]
     fn names_never_change() {
         let known = "\
-            AddressConflict AddressFamilyNotEnabled AddressNotInEip AddressOutsideSubnet AddressReserved \
+            AddressConflict AddressFamilyNotEnabled AddressNotInEip AddressOnInterface AddressOutsideSubnet AddressReserved \
             AddressTaken AddressUnreachable AffinityBehindEcmp ApiServerUnreachable Assigned AsymmetricRouting \
             BfdDisabled BfdDown Bgp BgpClientInNodeSubnet BgpEipInNodeSubnet BgpListenFailed BgpNotConfigured \
             BgpPasswordMissing BgpPeerDisabled BgpSessionDown BgpSessionFlapping ClockSkew ConflictingRequests \
@@ -104,7 +107,8 @@ mod tests {
             NoMatchingEip NoSourceAddress NodeAddressWithIpvs NodeDrained NodeExcluded NodeNotOnSubnet NodeNotReady \
             NodeNotSelected NotAnnounced NotServed NotYetAnnounced OOMKilled OnNode OpenElbRunning OptInAnnotation \
             OtherLoadBalancer OtherLoadBalancerFound OtherNodePreferred PingsUnanswered PlaintextPassword \
-            PodFailoverActive PodNotReady PodSecurityViolation PortConflict QuotaExceeded Ready RebalanceSuggested \
+            PodFailoverActive PodFailoverUnavailable PodNotReady PodSecurityViolation PortConflict \
+            PortWithoutEndpoints QuotaExceeded Ready RebalanceSuggested \
             RebootNotSafe RejectedByPolicy Released RequestFailed RequestIgnored RequestedAddressNotInEip \
             ReservationHeld ServedAsLayer2 ServiceIgnored ServiceUnreachable Shared SharingNotAllowed \
             SourceRangesIncomplete \

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
+use std::fmt;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -94,6 +95,18 @@ pub struct Port {
     pub transport: Transport,
     /// 1 to 65535.
     pub number: u16,
+}
+
+/// As in kubectl: `80/TCP`.
+impl fmt::Display for Port {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let transport = match self.transport {
+            Transport::Tcp => "TCP",
+            Transport::Udp => "UDP",
+            Transport::Sctp => "SCTP",
+        };
+        write!(f, "{}/{transport}", self.number)
+    }
 }
 
 /// The name by which an EndpointSlice refers to a port of its Service. It is empty for a port without a name.

@@ -1,6 +1,7 @@
 //! The findings for objects as the API server has them. Each row changes one thing in a healthy cluster.
 
 mod bgp;
+mod interfaces_and_ports;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -273,6 +274,7 @@ fn problems_of_nodes_are_found() {
         (reports("NftablesRulesMissing"), "Warning NftablesRulesMissing"),
         (reports("NftablesRulesStuck"), "Warning NftablesRulesStuck"),
         (reports("IpForwardingDisabled"), "Warning IpForwardingDisabled"),
+        (status(json!({"ipvs": true})), "Info PodFailoverUnavailable"),
         (reports("PingsUnanswered"), "Info PingsUnanswered"),
         (status(json!({"forwarding": {"receiving": true}, "layer2": {"owned": [{"vip": "192.0.2.100"}]}})), ""),
         (cordoned(json!({})), ""),
@@ -449,8 +451,8 @@ fn problems_of_eips_are_found() {
             json!({"Eip lan": {"spec": {"bgp": {"enabled": true, "peers": ["other"]}}}, "Service web": null}),
             "Error NoBgpPeer",
         ),
-        (on_node("Speaker n1"), ""),
-        (on_node("Speaker n2"), "Error NodeAddressWithIpvs"),
+        (on_node("Speaker n1"), "Info PodFailoverUnavailable"),
+        (on_node("Speaker n2"), "Error NodeAddressWithIpvs, Info PodFailoverUnavailable"),
         (json!({"Eip lan": null, "Eip routed": null, "Service web": null, "Service far": null}), "Warning NoEip"),
     ]);
 }

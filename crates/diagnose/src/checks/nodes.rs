@@ -34,6 +34,9 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         if has_kube_proxy && report.kube_proxy == Some(false) {
             found.add(Reason::KubeProxyDown, &node, "");
         }
+        if report.ipvs {
+            found.add_as(Severity::Info, Reason::PodFailoverUnavailable, &node, "");
+        }
         for family in IpFamily::ALL {
             check_default_route(snapshot, report, family, found);
         }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ironlb_ipam::{NotOurs, check_ours, how_to_opt_in};
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
 use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_IRONLB};
-use ironlb_model::{ObjectRef, Part, Pools, Reason, Service, Snapshot};
+use ironlb_model::{ObjectRef, Part, Pools, Reason, Service, SliceTargets, Snapshot};
 
 use crate::finding::{Findings, Installation};
 use crate::service::{ServiceState, incomplete_source_ranges, service_states};
@@ -26,6 +26,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         if let Some(message) = incomplete_source_ranges(service) {
             found.add(Reason::SourceRangesIncomplete, ObjectRef::Service(service.id.clone()), message);
         }
+        check_ports(service, snapshot, found);
         let mut eips = service.addresses().filter_map(|address| pools.eip_of(address, &service.id));
         if service.has_affinity && snapshot.nodes.len() > 1 && eips.any(|eip| pools.eip(eip).in_bgp()) {
             found.add(Reason::AffinityBehindEcmp, ObjectRef::Service(service.id.clone()), "");
@@ -35,6 +36,29 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     // Without the controller's settings, it is not known which Services are ours.
     if ironlb.has(&[Part::Controller]) {
         check_unserved(snapshot, ironlb, &pools, found);
+    }
+}
+
+/// The condition `Announced` counts the endpoints of the whole Service, so it does not show a single dead port.
+fn check_ports(service: &Service, snapshot: &Snapshot, found: &mut Findings) {
+    let Some(endpoints) = snapshot.endpoints.get(&service.id) else { return };
+    // With topology hints, the list is empty, and the ports of the slices are unknown.
+    let slices = endpoints.targets();
+    if !slices.iter().flat_map(|slice| &slice.pods).any(|pod| pod.ready) {
+        return;
+    }
+
+    let mut unlisted = Vec::new();
+    // A tenant chooses the number of ports.
+    for port in service.ports.iter().take(SliceTargets::MAX_PORTS) {
+        let name = service.port_name(*port);
+        if slices.iter().all(|slice| slice.target_port(name, port.transport).is_none()) {
+            unlisted.push(port);
+        }
+    }
+    if !unlisted.is_empty() {
+        let message = format!("no endpoint has port {}", named(unlisted.iter()));
+        found.add(Reason::PortWithoutEndpoints, ObjectRef::Service(service.id.clone()), message);
     }
 }
 

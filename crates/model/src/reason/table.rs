@@ -179,6 +179,10 @@ reasons! {
             "Run kube-proxy in nftables or iptables mode. Or remove the address from the Eip, and give the Service \
              another one.",
             "eip.md#use-an-address-of-a-node";
+        AddressOnInterface: Warning, "An interface of the node has an address that a Service has or requests. The \
+             node's kernel answers ARP or NDP for it, so clients may reach the wrong node.",
+            "Follow the instructions in the message.",
+            "eip.md#use-an-address-of-a-node";
         IpForwardingDisabled: Warning, "IP forwarding is off on the node, so it announces addresses and answers ping, \
              but passes no connection to a pod.",
             "Set each sysctl in the message to 1; `net.ipv4.ip_forward=1` sets it for all IPv4 interfaces. Then find \
@@ -210,6 +214,8 @@ reasons! {
             "Unless the node in the message is back, check its power, its links, and that its firewall allows pings. This \
              ends by itself within a minute after that node is back, or when Kubernetes marks it NotReady.",
             "connections.md#pods-of-a-dead-node";
+        PodFailoverUnavailable: Info, "Pod failover and SYN retry are off, because kube-proxy runs in IPVS mode. To get \
+             them, run kube-proxy in nftables or iptables mode. ironlb does not need IPVS.", "";
         PingsUnanswered: Info, "Another node does not answer pings, so pod failover does not cover it. To cover it, allow \
              ICMP echo between the InternalIPs of the nodes.", "";
         MissingHellos: Error, "Hellos (heartbeats) from other speakers are not arriving, so failover is slow.",
@@ -410,6 +416,10 @@ reasons! {
              the speakers' logs that the API server accepts their reports.";
         NotAnnounced: Error, "No node announces the address, and the speakers do not report why.",
             "Run `ironlb explain service NAMESPACE/NAME`.";
+        PortWithoutEndpoints: Warning, "The Service has ready pods, but no EndpointSlice lists one of its ports, so \
+             kube-proxy refuses the clients of that port.",
+            "If the `targetPort` is a name, give the pods a container port with this name and the same protocol. If you \
+             write the EndpointSlices yourself, use the name and the protocol of the Service's port.";
         NoEndpoints: Error, "None of the Service's pods can accept connections.",
             "Check that the selector matches pods, that they are ready, and that they have an address of this IP \
              family. If the nodes serve the address without pods, annotate all its Services with \
@@ -426,8 +436,8 @@ reasons! {
             "troubleshooting.md#the-address-gets-no-answer";
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
             "Find the other host by its MAC address, and give it another address, or request another one for the \
-             Service with the annotation `ironlb.io/addresses`. If the host is a node, set `ipvs.strictARP: true` for \
-             kube-proxy.";
+             Service with the annotation `ironlb.io/addresses`. If the host is a node, look for `AddressOnInterface` \
+             or `StrictArpDisabled` in the output of `ironlb doctor`.";
         RebalanceSuggested: Warning, "An address is not on its preferred node, or one node answers for far more \
              addresses than the others.",
             "Run `kubectl ironlb rebalance` to preview the moves, and add `--yes` to apply them.",
