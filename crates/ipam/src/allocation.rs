@@ -4,10 +4,10 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, IpFamily, NodeName, Pool, Reason, Service, Snapshot};
+use ironlb_model::{EipIndex, IpFamily, NodeName, Pool, Reason, Service, Sharing, Snapshot};
 
 use crate::allocatable::{AllocatablePools, nodes_by_address_count};
-use crate::cause::{OtherService, RefusalCause};
+use crate::cause::{NotShared, OtherService, RefusalCause};
 use crate::external_ips::{self, Listers};
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
@@ -289,7 +289,7 @@ impl<'a> Allocation<'a> {
         };
 
         let mut refused: Option<RefusalCause> = None;
-        for eip in candidates {
+        for &eip in &candidates {
             match self.allocate_from(eip, service, need) {
                 Ok(address) => return Some(Ok((address, eip))),
                 Err(reason) => {
@@ -300,7 +300,27 @@ impl<'a> Allocation<'a> {
                 }
             }
         }
+        if let Some(RefusalCause::EipFull { not_shared, .. }) = &mut refused {
+            *not_shared = self.why_not_shared(service, need, &candidates).map(Box::new);
+        }
         refused.map(Err)
+    }
+
+    /// `None` if the Service has no sharing key, or if these Eips allow all sharing and no holder has the key.
+    fn why_not_shared(&self, service: &'a Service, need: &Need, eips: &[EipIndex]) -> Option<NotShared> {
+        service.sharing_key()?;
+        for address in self.taken.with_key_of(service, need.family) {
+            let Some(eip) = self.pools.spanning(address).filter(|eip| eips.contains(eip)) else { continue };
+            let mut with_key = self.taken.holders_to_compare(address, service).filter(|one| one.has_same_key(service));
+            if with_key.any(|holder| sharing::lets_share(self.pools.eip(eip).sharing, holder, service))
+                && let Err(cause) = self.allocate_address(service, need, address)
+            {
+                return Some(NotShared::Refused(cause));
+            }
+        }
+
+        let limited = eips.iter().map(|eip| self.pools.eip(*eip)).find(|eip| eip.sharing != Sharing::Cluster)?;
+        Some(NotShared::Limited { eip: limited.name.clone(), sharing: limited.sharing })
     }
 
     /// A free address of this Eip. Error if the quota of the namespace is used up, or the Eip is full.
@@ -328,7 +348,7 @@ impl<'a> Allocation<'a> {
         let reserved = self.pools.pool(eip).size_of(family).saturating_sub(pool.size_of(family));
         let Blockers { in_conflict, reporters } = self.cached_blockers(eip, family);
         let eips = vec![self.precedence.name(eip)];
-        Err(RefusalCause::EipFull { eips, used, total, reserved, in_conflict, reporters })
+        Err(RefusalCause::EipFull { eips, used, total, reserved, in_conflict, reporters, not_shared: None })
     }
 
     /// The address of the deleted Service with this name, if it is one of the free addresses of `pool`.
@@ -378,7 +398,7 @@ impl<'a> Allocation<'a> {
 fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
     match (before, next) {
         (
-            RefusalCause::EipFull { mut eips, used, total, reserved, in_conflict, mut reporters },
+            RefusalCause::EipFull { mut eips, used, total, reserved, in_conflict, mut reporters, not_shared },
             RefusalCause::EipFull {
                 eips: next_eips,
                 used: next_used,
@@ -386,6 +406,7 @@ fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
                 reserved: next_reserved,
                 in_conflict: next_in_conflict,
                 reporters: mut next_reporters,
+                not_shared: _,
             },
         ) => {
             eips.extend(next_eips);
@@ -398,6 +419,7 @@ fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
                 reserved: reserved.saturating_add(next_reserved),
                 in_conflict: in_conflict || next_in_conflict,
                 reporters,
+                not_shared,
             }
         }
         (RefusalCause::EipFull { .. }, next @ RefusalCause::QuotaExceeded { .. }) => next,

@@ -71,6 +71,8 @@ pub enum RefusalCause {
         /// True if a host outside the cluster uses an address that would otherwise be free.
         in_conflict: bool,
         reporters: Vec<NodeName>,
+        /// Why the Service's sharing key gave it no address either.
+        not_shared: Option<Box<NotShared>>,
     },
     /// The namespace has as many addresses of the Eip as `spec.quota` allows.
     QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
@@ -155,6 +157,32 @@ pub enum RefusalCause {
     CalicoRequest { address: IpAddr },
     /// The Service wants addresses of two families and got none of this family.
     SecondFamilyMissing { family: IpFamily, because: Box<Self> },
+}
+
+/// Why a sharing key gave a Service no address.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NotShared {
+    /// The Eip lets the Service share with another one that has its key, but a request for that address would fail.
+    Refused(RefusalCause),
+    /// The Eip limits sharing. The message must not show whether another namespace uses the key, or a tenant could
+    /// test guesses.
+    Limited { eip: EipName, sharing: Sharing },
+}
+
+impl fmt::Display for NotShared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(cause) => write!(f, "sharing the address of this Service's key was refused: {cause}"),
+            Self::Limited { eip, sharing: Sharing::Never } => {
+                write!(f, "the sharing key has no effect, because spec.sharing of Eip {eip} is Never")
+            }
+            Self::Limited { eip, .. } => write!(
+                f,
+                "the sharing key applies only within this namespace; to share with another namespace, set spec.sharing \
+                 of Eip {eip} to Cluster"
+            ),
+        }
+    }
 }
 
 impl RefusalCause {
@@ -304,7 +332,7 @@ impl fmt::Display for RefusalCause {
                 f,
                 "every address of Eip {eip} is also in the older Eip {first}; remove the addresses from one of the two"
             ),
-            Self::EipFull { eips, used, total, reserved, in_conflict, reporters } => {
+            Self::EipFull { eips, used, total, reserved, in_conflict, reporters, not_shared } => {
                 let names: Vec<&str> = eips.iter().map(EipName::as_str).collect();
                 write!(f, "no free address: {used} of {total} in use in Eip {}", names.join(", "))?;
                 if *in_conflict {
@@ -321,7 +349,8 @@ impl fmt::Display for RefusalCause {
                         nodes.join(", ")
                     )?;
                 }
-                f.write_str("; expand spec.address, or delete a Service that has one of the addresses")
+                f.write_str("; expand spec.address, or delete a Service that has one of the addresses")?;
+                not_shared.as_ref().map_or(Ok(()), |why| write!(f, "; {why}"))
             }
             Self::QuotaExceeded { eip, namespace, used, limit } => write!(
                 f,
@@ -413,7 +442,8 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharingWouldMoveOwner { address, by } => write!(
                 f,
-                "{by} has the requested address {address}, and sharing could change which node announces it; {SHARE_NODES}"
+                "{by} has the requested address {address}, and sharing could change which node announces it, because \
+                 one of the Services has externalTrafficPolicy Local; {SHARE_NODES}"
             ),
             Self::HeldByOther { address, by: Some(other), .. } if other.product == Product::ServiceLb => write!(
                 f,

@@ -60,7 +60,7 @@ mod verdict;
 
 pub use allocatable::AllocatablePools;
 pub use binding::by_priority;
-pub use cause::{OtherService, RefusalCause};
+pub use cause::{NotShared, OtherService, RefusalCause};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use corrected::CorrectionWaits;
 pub use deleted::DeletedServices;

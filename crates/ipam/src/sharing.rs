@@ -36,7 +36,7 @@ impl Clash {
 }
 
 /// True if the rule of the Eip lets these two Services share an address.
-fn lets_share(sharing: Sharing, a: &Service, b: &Service) -> bool {
+pub(crate) fn lets_share(sharing: Sharing, a: &Service, b: &Service) -> bool {
     match sharing {
         Sharing::Cluster => true,
         Sharing::Namespace => a.id.namespace == b.id.namespace,

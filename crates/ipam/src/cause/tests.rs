@@ -2,6 +2,8 @@ use std::collections::BTreeSet;
 
 use ironlb_model::{OtherLoadBalancer, Product};
 
+use ironlb_model::Transport;
+
 use super::*;
 use crate::testing::{ip, service, variant};
 
@@ -91,6 +93,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
             reserved: 0,
             in_conflict: false,
             reporters: vec![],
+            not_shared: None,
         },
         RefusalCause::EipFull {
             eips: vec![eip()],
@@ -99,6 +102,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
             reserved: 2,
             in_conflict: true,
             reporters: vec!["n1".into()],
+            not_shared: Some(Box::new(NotShared::Limited { eip: eip(), sharing: Sharing::Namespace })),
         },
         RefusalCause::QuotaExceeded { eip: eip(), namespace: "shop".into(), used: 2, limit: 2 },
         RefusalCause::Reserved { address, eip: eip(), index: 0 },

@@ -333,3 +333,34 @@ fn request_that_waited_takes_no_port_of_a_shared_address_that_was_cleared() {
     let held = ["n/a", "n/b", "n/waits", "n/without-key"].map(|id| vips(&plan, id));
     assert_eq!(held, [&["10.0.0.5"][..], &["10.0.0.5"], &[], &["10.0.0.1"]].map(ips));
 }
+
+/// The message for the Service `m/new` with the key `k`, if `holder` has the only address.
+fn message_of_full_eip(sharing: Sharing, holder: Service) -> String {
+    let pool = eip("a", "10.0.0.1/32").with(|e| e.sharing = sharing);
+    let plan = planned(&snapshot(&[pool], &[holder.holds(&["10.0.0.1"]), service("m/new").key("k")]));
+    assert_eq!(reasons(&plan, "m/new"), ["EipFull"]);
+    plan.verdict(&ServiceId::new("m", "new")).unwrap().unmet[0].to_string()
+}
+
+#[test]
+fn full_eip_names_the_obstacle_to_sharing() {
+    let local = service("n/old").ports(&[443]).with(|s| s.traffic_policy = TrafficPolicy::Local);
+    for (sharing, holder, want) in [
+        (Sharing::Namespace, service("m/old"), "uses port 80/TCP"),
+        (Sharing::Cluster, service("n/old"), "one of this Service's ports"),
+        (Sharing::Cluster, local, "externalTrafficPolicy Local"),
+        (Sharing::Never, service("m/old"), "spec.sharing of Eip a is Never"),
+    ] {
+        let message = message_of_full_eip(sharing, holder.key("k"));
+        assert!(message.contains(want) && !message.contains("n/old"), "{message}");
+    }
+}
+
+#[test]
+fn full_eip_does_not_reveal_the_key_of_a_namespace_that_may_not_share() {
+    for sharing in [Sharing::Namespace, Sharing::Never] {
+        let [right, wrong] = ["k", "other"].map(|key| message_of_full_eip(sharing, service("n/old").key(key)));
+        assert_eq!(right, wrong);
+        assert!(right.contains("spec.sharing"), "{right}");
+    }
+}
