@@ -15,7 +15,7 @@ HEAD = f"""# The values of the chart
 
 `make values` writes this page from [values.yaml](../{SOURCE}). Helm refuses a value that is not listed here, except `global` and
 `enabled` of an umbrella chart.
-[Helm values, Argo CD and Flux](gitops.md) has examples.
+[The page about GitOps](gitops.md) has examples.
 """
 
 

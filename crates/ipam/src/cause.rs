@@ -4,7 +4,9 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
-use ironlb_model::well_known::annotation::{ADDRESSES, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
+use ironlb_model::well_known::annotation::{
+    ADDRESSES, ALLOCATION, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY,
+};
 use ironlb_model::{
     Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port, Product, Reason,
     RequestSource, Service, ServiceId, Sharing,
@@ -537,8 +539,9 @@ impl fmt::Display for RefusalCause {
             Self::HeldInOtherEip { address, eip, named } => write!(
                 f,
                 "{address} is in {}, but this Service names Eip {named}; the Service keeps the address; to move it, \
-                 remove annotation {EIP} and any request for this address, then set the annotation again (do not use \
-                 kubectl replace); to keep it, name the Eip that contains it",
+                 remove annotation {EIP} and any request for this address, then set the annotation again; both edits \
+                 must keep annotation {ALLOCATION}, which kubectl replace and Terraform remove (see \
+                 docs/gitops.md); to keep the address, name the Eip that contains it",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
