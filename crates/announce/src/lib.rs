@@ -75,7 +75,7 @@ pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
 pub use step::{Step, step};
-pub use vips::{Vip, vips};
+pub use vips::{Vip, awaited, vips};
 
 /// The cluster as a speaker sees it.
 pub type Snapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary>;

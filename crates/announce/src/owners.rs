@@ -35,9 +35,15 @@ impl Owners {
     }
 
     /// The owners at `now`. A node that has lost a vip stays its former owner for [`DRAINING_TIME`].
-    pub(crate) fn updated(&self, vips: &[Vip<'_>], view: &LocalView, now: Timestamp) -> Self {
-        let current: Vec<_> = view.owners.iter().map(|(vip, node)| (*vip, node.clone())).collect();
-        let is_current = |(vip, node): &(IpAddr, NodeName)| view.owners.get(vip) == Some(node);
+    ///
+    /// This node counts as an owner of the `awaited` addresses, so it becomes a former owner when they become vips.
+    pub(crate) fn updated(&self, vips: &[Vip<'_>], awaited: &[IpAddr], view: &LocalView, now: Timestamp) -> Self {
+        let mut current: Vec<_> = view.owners.iter().map(|(vip, node)| (*vip, node.clone())).collect();
+        current.extend(awaited.iter().map(|address| (*address, view.node.clone())));
+        current.sort();
+        current.dedup();
+
+        let is_current = |owner: &(IpAddr, NodeName)| current.binary_search(owner).is_ok();
         let mut former = self.former.clone();
         if current != self.current {
             let replaced = self.current.iter().filter(|owner| !is_current(owner));

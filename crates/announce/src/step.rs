@@ -7,8 +7,8 @@ use ironlb_model::{NodeName, Timestamp};
 
 use crate::decide::decide_on;
 use crate::owners::Owners;
-use crate::takeover::{Takeover, vips_of_openelb};
-use crate::vips::{Vip, vips};
+use crate::takeover::{Takeover, possibly_answered_here};
+use crate::vips::{Vip, awaited, vips};
 use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
 
 /// One decision of a speaker.
@@ -66,10 +66,11 @@ fn update_owners(
     now: Timestamp,
 ) -> Arc<Owners> {
     let owners = if memory.takeover == Takeover::Awaited {
-        Owners::of_node(vips_of_openelb(vips, &decided.interfaces, snapshot, view), &view.node)
+        Owners::of_node(possibly_answered_here(vips, &decided.interfaces, snapshot, view), &view.node)
     } else {
         let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
-        before.updated(vips, view, now)
+        let awaited = possibly_answered_here(&awaited(snapshot, vips), &decided.interfaces, snapshot, view);
+        before.updated(vips, &awaited, view, now)
     };
     Arc::clone(memory.owners.insert(Arc::new(owners)))
 }

@@ -1,4 +1,4 @@
-//! The switch from OpenELB (`docs/design/take-over.md`).
+//! The switch from another load balancer (`docs/design/take-over.md`).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use crate::{LocalView, Snapshot};
 /// All speakers have noticed the removal of OpenELB after this time. Chosen: each of them searches at least every 3 s.
 const NOTICED_WITHIN: Duration = Duration::from_secs(5);
 
-/// How far one speaker is with the switch.
+/// How far one speaker is with the switch from OpenELB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Takeover {
     /// OpenELB is installed.
@@ -40,15 +40,19 @@ impl Takeover {
     }
 }
 
-/// The Layer 2 vips whose clients OpenELB may have sent to this node. `lans` has the interfaces for Layer 2.
+/// The Layer 2 addresses whose clients another load balancer may have sent to this node. `lans` has the
+/// interfaces for Layer 2.
 ///
 /// No object shows which node answers, so each node counts itself. On a LAN with too many nodes for one ring, none does.
-pub(crate) fn vips_of_openelb(
+pub(crate) fn possibly_answered_here(
     vips: &[Vip<'_>],
     lans: &BTreeSet<InterfaceName>,
     snapshot: &Snapshot,
     view: &LocalView,
 ) -> Vec<IpAddr> {
+    if vips.is_empty() {
+        return Vec::new();
+    }
     let nics = lans.iter().filter_map(|name| view.interfaces.by_name.get(name));
     let (small, large): (Vec<_>, Vec<_>) = nics.partition(|nic| speakers_on(nic, snapshot) <= Hop::MAX_NODES.into());
     let in_layer2 = vips.iter().filter(|vip| vip.in_layer2()).map(|vip| vip.address);

@@ -44,9 +44,33 @@ impl Vip<'_> {
 /// on a node on purpose, or if other software announces it.
 #[must_use]
 pub fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
+    group_by_address(&holders(snapshot), snapshot, memory)
+}
+
+/// The addresses that become vips when another load balancer hands them over, in order. They get only connection
+/// draining. `vips` is the result of [`vips`].
+#[must_use]
+pub fn awaited<'a>(snapshot: &'a Snapshot, vips: &[Vip<'_>]) -> Vec<Vip<'a>> {
+    let mut holders = Vec::new();
+    for (address, service) in snapshot.foreign_addresses() {
+        if vips.binary_search_by_key(&address, |vip| vip.address).is_err() {
+            holders.push((address, (service, snapshot.endpoints.get(&service.id).map(Arc::as_ref))));
+        }
+    }
+    if holders.is_empty() {
+        return Vec::new();
+    }
+
+    holders.sort_by_key(|(address, _)| *address);
+    let mut awaited = group_by_address(&holders, snapshot, &Memory::default());
+    awaited.retain(|one| one.node.is_none() && one.eip.as_ref().is_some_and(|eip| eip.pool.contains(one.address)));
+    awaited
+}
+
+/// `holders` is sorted by address.
+fn group_by_address<'a>(holders: &[(IpAddr, Served<'a>)], snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     let pools = Pools::new(snapshot);
     let nodes = nodes_by_address(snapshot);
-    let holders = holders(snapshot);
     let by_address = holders.chunk_by(|(one, _), (other, _)| one == other);
     by_address.filter_map(|of_address| vip_of(of_address, snapshot, memory, &pools, &nodes)).collect()
 }

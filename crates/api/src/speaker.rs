@@ -281,6 +281,9 @@ pub struct SpeakerForwarding {
     /// True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends
     /// these connections.
     pub receiving: Option<bool>,
+    /// True if the node has loaded its forwarding rules for the addresses that ironlb waits to take over from another
+    /// load balancer, such as MetalLB. False if there are no such addresses.
+    pub ready_for_hand_over: Option<bool>,
     /// The nodes whose forwarded packets did not reach this node in the last check. They reset moved connections
     /// instead of forwarding them.
     #[schemars(extend("maxItems" = MAX_PATHS))]

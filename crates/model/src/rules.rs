@@ -14,6 +14,10 @@ pub struct Rules {
     pub interfaces: BTreeSet<u32>,
     /// The vips, sorted.
     pub vips: Vec<IpAddr>,
+    /// The addresses that another load balancer still announces, sorted. Only `hops` and `sources` apply to them.
+    pub awaited: Vec<IpAddr>,
+    /// Like `interfaces`, for the awaited addresses. It also has the interfaces to routers without a session.
+    pub awaited_interfaces: BTreeSet<u32>,
     /// The vips that stay silent for all sources except these.
     pub sources: BTreeMap<IpAddr, Vec<Prefix>>,
     /// For each vip and interface: where packets of unknown connections go. `None` if this node cannot forward.

@@ -149,6 +149,15 @@ impl<R: Reported> Snapshot<R> {
             || self.speakers.get(&node.name).is_some_and(|report| report.has_address(address))
     }
 
+    /// The addresses in the statuses of selected Services that ironlb has not assigned, each with its Service.
+    ///
+    /// The condition decides, and not the record, because a tenant can edit annotations but not the status.
+    pub fn foreign_addresses(&self) -> impl Iterator<Item = (IpAddr, &Service)> {
+        let waiting =
+            self.services.values().filter(|one| !one.is_assigned() && !one.deleting && self.settings.serves(one));
+        waiting.flat_map(|service| service.addresses().map(move |address| (address, service.as_ref())))
+    }
+
     /// The routers in `spec.gateways` of the Eips that use Layer 2.
     pub fn layer2_gateways(&self) -> impl Iterator<Item = IpAddr> {
         self.eips.values().filter(|eip| eip.in_layer2()).flat_map(|eip| eip.gateways.iter().copied())

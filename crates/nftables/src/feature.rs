@@ -143,7 +143,11 @@ impl Feature {
     pub fn table(self, family: IpFamily, rules: &Rules) -> Option<Table> {
         let mut table = Table::new(family);
         if self != Self::Gateway {
-            let interfaces = rules.interfaces.iter().map(|index| Element::of(&[&index.to_ne_bytes()]));
+            let mut indexes = rules.interfaces.clone();
+            if self == Self::Forward {
+                indexes.extend(&rules.awaited_interfaces);
+            }
+            let interfaces = indexes.iter().map(|index| Element::of(&[&index.to_ne_bytes()]));
             table.add_set("external", &[InInterface], SetKind::Plain, interfaces);
         }
         match self {
@@ -276,7 +280,7 @@ fn add_reply_chains(table: &mut Table, Replies { paths, numbers, .. }: &Replies)
 fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let family = table.family;
     table.objects = vec![Object::Counter(SENT), Object::Counter(RECEIVED), Object::Counter(PROBES)];
-    add_address_set(table, "vips", &rules.vips);
+    add_address_set(table, "vips", rules.vips.iter().chain(&rules.awaited));
 
     // This rule accepts most packets, without a lookup in a set.
     let not_forwarded = in_state(family, ESTABLISHED).compare(Ttl, GreaterThan, MAX_FORWARDED_TTL).accept();

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_announce::{Memory, Snapshot, Step, Vip, WithholdCause, vips};
 use ironlb_model::{
-    Interface, InterfaceName, Interfaces, LostHellos, Neighbor, NodeName, Prefix, RoutingNumbers, ServiceMap,
+    Interface, InterfaceName, Interfaces, LostHellos, Neighbor, NodeName, Peering, Prefix, RoutingNumbers, ServiceMap,
     SpeakerReport, Timestamp, is_link_local, is_subnet,
 };
 
@@ -70,12 +70,15 @@ impl RuleInputs<'_> {
 
     /// The vips for pod failover and for the checks of paths.
     pub(crate) fn vips_with_rules(&self) -> Vec<Vip<'_>> {
-        if self.waits_for_openelb() { Vec::new() } else { self.vips_of_cluster() }
+        if self.waits_for_openelb() {
+            Vec::new()
+        } else {
+            self.without_those_of_other_hosts(vips(self.snapshot, &Memory::default()))
+        }
     }
 
-    /// All vips except those that may belong to another host.
-    pub(crate) fn vips_of_cluster(&self) -> Vec<Vip<'_>> {
-        let mut vips = vips(self.snapshot, &Memory::default());
+    /// A vip may belong to another host if it is in conflict, in no Eip, or the address of a node.
+    pub(crate) fn without_those_of_other_hosts<'v>(&self, mut vips: Vec<Vip<'v>>) -> Vec<Vip<'v>> {
         vips.retain(|vip| {
             let cause = self.step.announcements.withheld.get(&vip.address);
             vip.node.is_none() && !matches!(cause, Some(WithholdCause::InConflict { .. } | WithholdCause::NoPool))
@@ -86,6 +89,21 @@ impl RuleInputs<'_> {
     /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may
     /// belong to pods.
     pub(crate) fn external_interfaces(&self) -> Vec<&Interface> {
+        if self.waits_for_openelb() {
+            return self.interfaces_before_hand_over();
+        }
+        self.interfaces_with(self.step.announcements.bgp.sessions.values().map(|session| &session.peering))
+    }
+
+    /// Like [`Self::external_interfaces`], but for all BgpPeers, because another load balancer still has their sessions.
+    pub(crate) fn interfaces_before_hand_over(&self) -> Vec<&Interface> {
+        let with_session = self.step.announcements.bgp.sessions.values().map(|session| &session.peering);
+        self.interfaces_with(
+            with_session.chain(self.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref())),
+        )
+    }
+
+    fn interfaces_with<'s>(&'s self, peerings: impl Iterator<Item = &'s Peering>) -> Vec<&'s Interface> {
         let decided = &self.step.announcements;
         let mut names: BTreeSet<&InterfaceName> = decided.interfaces.iter().chain(decided.arrivals.keys()).collect();
         let mut hosts = self.report.gateways.clone();
@@ -93,10 +111,6 @@ impl RuleInputs<'_> {
             hosts.extend(&node.addresses);
         }
 
-        let mut peerings: Vec<_> = decided.bgp.sessions.values().map(|session| &session.peering).collect();
-        if self.waits_for_openelb() {
-            peerings.extend(self.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()));
-        }
         for peering in peerings {
             match &peering.neighbor {
                 Neighbor::Address(address) => hosts.insert(*address),

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_announce::{Vip, other_proxy};
+use ironlb_announce::{Memory, Vip, awaited, other_proxy, vips};
 use ironlb_model::{
     AddressRange, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, is_link_local,
 };
@@ -16,7 +16,7 @@ use crate::{ConnectionDraining, MAX_ELEMENTS, ProxyMode, RuleInputs};
 /// The rules of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RulePlan {
-    /// A family without vips has no rules.
+    /// A family without vips and awaited addresses has no rules.
     pub rules: BTreeMap<IpFamily, Rules>,
     /// The addresses of other nodes for [`NodeProbes::next_round`](crate::NodeProbes::next_round).
     pub probed: BTreeSet<(InterfaceName, IpAddr)>,
@@ -31,35 +31,60 @@ impl RuleInputs<'_> {
     /// in the thread that sends hellos.
     #[must_use]
     pub fn plan(&self) -> RulePlan {
-        let vips = self.vips_of_cluster();
-        let external = self.external_interfaces();
+        let vips = vips(self.snapshot, &Memory::default());
+        let awaited = awaited(self.snapshot, &vips);
+        let vips = self.without_those_of_other_hosts(vips);
         let mut plan = RulePlan { other_proxy: self.proxy_blocking_handover(), ..RulePlan::default() };
 
+        for family in IpFamily::ALL {
+            let (vips, awaited) = (of_family(&vips, family), of_family(&awaited, family));
+            if vips.is_empty() && awaited.is_empty() {
+                continue;
+            }
+            let mut rules = self.rules_for_vips(vips, family, &mut plan);
+            if !awaited.is_empty() {
+                self.add_awaited(&mut rules, awaited, family, &mut plan);
+            }
+            plan.rules.insert(family, if self.waits_for_openelb() { only_forwarding(rules) } else { rules });
+        }
+        plan
+    }
+
+    fn rules_for_vips(&self, vips: &[Vip<'_>], family: IpFamily, plan: &mut RulePlan) -> Rules {
+        let external = self.external_interfaces();
         let forwards = self.draining != ConnectionDraining::Never && self.proxy != ProxyMode::Unknown;
         // An old snapshot may lack ports that are open now.
         let rejects = self.is_current && !external.is_empty();
 
-        // The vips are sorted, so each family is one chunk.
-        for vips in vips.chunk_by(|one, other| one.address.is_ipv4() == other.address.is_ipv4()) {
-            let family = IpFamily::of(vips[0].address);
-            let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();
-            let hops =
-                if forwards { Some(Rings::new(self, &external, family).plan_hops(vips, &mut plan)) } else { None };
-            let rules = Rules {
-                interfaces: external.iter().map(|nic| nic.index).collect(),
-                sources: allowed_sources(vips),
-                hops,
-                retried: (self.proxy == ProxyMode::Netfilter).then(|| self.retried_vips(vips, family)),
-                echo_address: first_address(&external, family),
-                rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
-                replies: self.replies(family),
-                pod_failover: None,
-                removed_pods: Vec::new(),
-                vips: addresses,
-            };
-            plan.rules.insert(family, if self.waits_for_openelb() { only_forwarding(rules) } else { rules });
+        let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();
+        Rules {
+            interfaces: external.iter().map(|nic| nic.index).collect(),
+            sources: allowed_sources(vips),
+            hops: forwards.then(|| Rings::new(self, &external, family).plan_hops(vips, plan)),
+            retried: (self.proxy == ProxyMode::Netfilter).then(|| self.retried_vips(vips, family)),
+            echo_address: first_address(&external, family),
+            rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
+            replies: self.replies(family),
+            vips: addresses,
+            ..Rules::default()
         }
-        plan
+    }
+
+    /// The rings must be complete before the hand-over, because the first answer or route of ironlb moves connections.
+    fn add_awaited(&self, rules: &mut Rules, awaited: &[Vip<'_>], family: IpFamily, plan: &mut RulePlan) {
+        let external = self.interfaces_before_hand_over();
+        rules.awaited = awaited.iter().map(|one| one.address).collect();
+        rules.awaited_interfaces = external.iter().map(|nic| nic.index).collect();
+        rules.sources.extend(allowed_sources(awaited));
+        if let Some(hops) = &mut rules.hops {
+            hops.extend(Rings::new(self, &external, family).plan_hops(awaited, plan));
+        }
+
+        // The aggregate of a vip can contain awaited addresses.
+        if let Some(rejected) = &mut rules.rejected {
+            let addresses: Vec<AddressRange> = rules.awaited.iter().copied().map(AddressRange::single).collect();
+            rejected.aggregates = Pool::new(rejected.aggregates.ranges(), &addresses);
+        }
     }
 
     /// See [`RulePlan::other_proxy`].
@@ -133,6 +158,12 @@ impl RuleInputs<'_> {
         // A node without kube-proxy may be the router to the node that serves the vip.
         Rejected { aggregates, open_ports, open_addresses, drops_returned: self.proxy != ProxyMode::Unknown }
     }
+}
+
+/// `vips` is sorted, so the IPv4 addresses come first.
+fn of_family<'s, 'v>(vips: &'s [Vip<'v>], family: IpFamily) -> &'s [Vip<'v>] {
+    let (ipv4, ipv6) = vips.split_at(vips.partition_point(|vip| vip.address.is_ipv4()));
+    family.choose(ipv4, ipv6)
 }
 
 /// The rules while OpenELB runs. Speakers notice its removal at different times, and the first one already needs the

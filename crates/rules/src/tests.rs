@@ -1,3 +1,4 @@
+mod awaited;
 mod pod_failover;
 mod reduced;
 

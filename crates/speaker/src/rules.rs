@@ -78,6 +78,8 @@ pub(crate) struct RulesStatus {
     /// The families in which no packet for an aggregate goes back to a router.
     pub(crate) rejects: BTreeSet<IpFamily>,
     pub(crate) is_receiving: bool,
+    /// True if there are awaited addresses, and the loaded rules forward the packets of all.
+    pub(crate) forwards_awaited: bool,
     pub(crate) blocked_paths: BTreeSet<BlockedPath>,
     pub(crate) passed_request: Option<Timestamp>,
     pub(crate) missing: Option<(MissingRules, WallTime)>,
@@ -479,6 +481,9 @@ impl RulesLoop {
 
         self.status.is_pending = false;
         self.status.forwards = if forwards { self.families_with(Feature::Forward, plan) } else { BTreeSet::new() };
+        let awaited = plan.rules.iter().filter(|(_, rules)| !rules.awaited.is_empty());
+        let awaited: BTreeSet<IpFamily> = awaited.map(|(family, _)| *family).collect();
+        self.status.forwards_awaited = !awaited.is_empty() && awaited.is_subset(&self.status.forwards);
         self.status.rejects = self.families_with(Feature::Reject, plan);
         self.status.set_missing(missing);
     }

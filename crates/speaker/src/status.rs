@@ -43,6 +43,7 @@ pub(crate) struct SpeakerFacts {
     /// Why the SpeakerSummary cannot be written.
     pub(crate) unwritten_summary: Option<(String, WallTime)>,
     pub(crate) receives_forwarded: bool,
+    pub(crate) forwards_awaited: bool,
     pub(crate) bgp: BgpFacts,
     pub(crate) incarnation: String,
     pub(crate) started: WallTime,
@@ -110,6 +111,7 @@ impl SpeakerFacts {
             layer2: Some(self.layer2_status()),
             forwarding: Some(SpeakerForwarding {
                 receiving: Some(self.receives_forwarded),
+                ready_for_hand_over: Some(self.forwards_awaited),
                 families: Some(report.forwards.iter().map(ToString::to_string).collect()),
                 blocked_paths: Some(report.blocked_paths.iter().map(blocked_path).collect()),
             }),

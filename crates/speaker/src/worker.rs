@@ -411,6 +411,7 @@ impl Worker {
             uncovered: rules.uncovered,
             unwritten_summary: self.context.writes.problem_of_summary(),
             receives_forwarded: rules.is_receiving,
+            forwards_awaited: rules.forwards_awaited,
             report: report.clone(),
             kernel_answers: self.kernel_answers.clone(),
             disabled_forwarding: self.disabled_forwarding.clone(),

@@ -249,6 +249,11 @@ pub fn put_endpoints(site: &mut Snapshot, name: &str, nodes: &[u32]) {
     site.endpoints.insert(ServiceId::new("default", name), Arc::new(endpoints(nodes)));
 }
 
+/// Removes ironlb's marks from the Service, as if another load balancer had written its address.
+pub fn make_foreign(site: &mut Snapshot, name: &str) {
+    edit_service(site, name, |service| (service.record, service.conditions) = Default::default());
+}
+
 /// Gives the Service ready pods on some nodes, and on others terminating pods that still serve.
 pub fn put_rollout(site: &mut Snapshot, id: &str, ready: &[u32], terminating: &[u32]) {
     let mut all = endpoints(ready).all().to_vec();

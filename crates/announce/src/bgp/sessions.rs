@@ -160,7 +160,6 @@ pub(super) fn awaited_takeover(snapshot: &Snapshot) -> Option<IpAddr> {
         return None;
     }
 
-    let ours = snapshot.services.values().filter(|service| !service.deleting && snapshot.settings.serves(service));
-    let mut foreign = ours.filter(|service| !service.is_assigned()).flat_map(|service| service.addresses());
+    let mut foreign = snapshot.foreign_addresses().map(|(address, _)| address);
     foreign.find(|address| bgp_eips.iter().any(|eip| eip.pool.contains(*address)))
 }

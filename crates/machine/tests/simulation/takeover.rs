@@ -1,9 +1,9 @@
-//! OpenELB is removed, and each speaker notices that within 3 s.
+//! OpenELB or MetalLB is removed, and each speaker notices that within 3 s.
 
 use std::collections::BTreeSet;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
-use crate::site::{site, vip};
+use crate::site::{make_foreign, site, vip};
 
 fn beside_openelb(nodes: u32, vips: u32, seed: u64) -> Cluster {
     let mut site = site(nodes, vips);
@@ -72,4 +72,26 @@ fn a_speaker_that_does_not_notice_delays_its_vips_by_seconds() {
         cluster.run(9000);
         assert!(cluster.owners().values().all(|owners| owners.len() == 1), "{fault:?}");
     }
+}
+
+#[test]
+fn the_ring_of_an_awaited_address_survives_a_long_wait_and_the_step_to_a_vip() {
+    let adopted = site(3, 2);
+    let mut waiting = adopted.clone();
+    make_foreign(&mut waiting, "s0");
+    let mut cluster = Cluster::of(waiting, 1, Bug::None);
+    cluster.run(10_000);
+    let other_owner = cluster.answering(CLUSTER, vip(1)).next().expect("the other address does not wait");
+    cluster.fault(Fault::Start(0));
+    cluster.run(61 * 60_000);
+    assert_eq!(ring_size(&cluster), None);
+
+    cluster.edit(3000, |site| site.services = adopted.services.clone());
+    let mut sizes = BTreeSet::new();
+    for _ in 0..200 {
+        cluster.run(50);
+        sizes.extend(ring_size(&cluster));
+    }
+    assert_eq!(sizes, [3].into());
+    assert!(cluster.answering(CLUSTER, vip(1)).eq([other_owner]));
 }

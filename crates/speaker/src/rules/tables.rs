@@ -64,7 +64,8 @@ impl Tables {
     }
 
     pub(super) fn load(&mut self, rules: &mut BTreeMap<IpFamily, Rules>) {
-        self.probed = rules.values().filter_map(|rules| rules.vips.first().copied()).collect();
+        self.probed =
+            rules.values().filter_map(|rules| rules.vips.first().or(rules.awaited.first()).copied()).collect();
         // A reset is better than a connection that hangs. The table stays for the probes.
         if self.is_blocked() {
             for hops in rules.values_mut().filter_map(|rules| rules.hops.as_mut()) {
