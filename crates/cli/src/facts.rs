@@ -46,7 +46,7 @@ impl ClusterFacts {
         missing: Vec<Missing>,
         now: Timestamp,
     ) -> Self {
-        let Details { statuses, daemon_set, pods, services, refusals, openelb_pods } = details;
+        let Details { statuses, daemon_set, pods, services, refusals, openelb_pods, metallb_pods } = details;
         let mut installation = Installation {
             namespace: running.trusted().own,
             controller: running.controller.clone(),
@@ -56,6 +56,7 @@ impl ClusterFacts {
             services,
             refusals,
             openelb_pods,
+            metallb_pods,
             missing,
             ..Installation::default()
         };

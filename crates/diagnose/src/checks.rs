@@ -6,8 +6,8 @@ mod bgp;
 mod eips;
 mod installation;
 mod interfaces;
+mod migration;
 mod nodes;
-mod openelb;
 mod services;
 
 use ironlb_model::Snapshot;
@@ -21,6 +21,6 @@ pub fn findings(snapshot: &Snapshot, installation: &Installation) -> Vec<ObjectF
     for check in [installation::check, nodes::check, interfaces::check, bgp::check, eips::check, services::check] {
         check(snapshot, installation, &mut found);
     }
-    openelb::adapt_to_migration(snapshot, installation, &mut found);
+    migration::adapt(snapshot, installation, &mut found);
     found.0
 }

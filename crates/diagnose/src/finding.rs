@@ -89,6 +89,8 @@ pub struct Installation {
     pub refusals: BTreeMap<ObjectRef, String>,
     /// OpenELB's speaker pod on each node, as `namespace/name`.
     pub openelb_pods: BTreeMap<NodeName, String>,
+    /// The same for the speaker pods of MetalLB that have lost their DaemonSet.
+    pub metallb_pods: BTreeMap<NodeName, String>,
     pub missing: Vec<Missing>,
 }
 

@@ -53,7 +53,7 @@ pub struct SpeakerSet {
     pub updated: i32,
 }
 
-/// A pod of ironlb.
+/// A pod of ironlb, or of the load balancer that it replaces.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PodState {
     /// False for a controller.
@@ -64,6 +64,8 @@ pub struct PodState {
     pub trouble: Option<String>,
     /// True if its container was last killed for lack of memory.
     pub was_out_of_memory: bool,
+    /// True if it has no owner, as after `kubectl delete daemonset --cascade=orphan`.
+    pub is_orphan: bool,
 }
 
 /// The fields of a Service that only `doctor` reads.

@@ -59,10 +59,15 @@ impl Product {
             // pkg/cloudprovider/servicelb.go).
             return format!("{limit}, because ServiceLB overwrites the address of every Service");
         }
-        format!(
-            "recreate ironlb's Services with spec.loadBalancerClass: {class}, or remove {name}, or limit {name} to a \
-             class: {limit}"
-        )
+        let recreate = format!("recreate ironlb's Services with spec.loadBalancerClass: {class}");
+        if self == Self::MetalLb {
+            // A plain removal of MetalLB clears the address of every Service.
+            return format!(
+                "to replace {name}, follow docs/migration-from-metallb.md; to run both, {recreate}, or limit {name} to a \
+                 class: {limit}"
+            );
+        }
+        format!("{recreate}, or remove {name}, or limit {name} to a class: {limit}")
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod bgp;
 mod interfaces_and_ports;
+mod migration;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -717,38 +718,4 @@ fn range_of_another_lan_names_the_subnets_and_ends_with_the_warning() {
     let text = examine(&facts).text().to_string();
     assert!(text.contains("the nodes are in 192.0.2.0/24\n"), "{text}");
     assert_eq!(text.lines().last(), Some("Review 1 warning above: clients may be affected."));
-}
-
-#[test]
-fn a_correct_migration_from_openelb_has_no_error_and_names_the_next_step() {
-    let assert_step = |facts: &ClusterFacts, expected: &str, step: &str| {
-        let text = examine(facts).text().to_string();
-        assert!(names(facts) == expected && text.contains(step), "{text}");
-    };
-    let of_openelb =
-        json!({"conditions": null, "nodesPeerStatus": {"n1": {"peerState": {"sessionState": "ESTABLISHED"}}}});
-    let withheld = json!([{"vip": "192.0.2.100", "reason": "OpenElbRunning", "message": "m"}]);
-    let passive = json!({"status": {"bgp": null, "layer2": null, "withheld": withheld}});
-    let mut beside = facts(&json!({
-        "BgpPeer leaf": {"status": of_openelb}, "BgpConf default": {"status": null}, "Eip lan": {"status": null},
-        "Speaker n1": passive, "Speaker n2": passive,
-    }));
-    beside.snapshot.openelb.push("DaemonSet".to_owned());
-    let warnings = "Warning OpenElbRunning, Warning BgpSessionDown";
-    assert_step(&beside, warnings, "remove OpenELB in the order");
-    assert_step(&beside, warnings, "\n  n2 to BgpPeer leaf: ");
-
-    beside.snapshot.speakers.clear();
-    beside.installation = Default::default();
-    beside.installation.missing.push(Missing { is_forbidden: false, is_not_found: true, ..missing(Part::Speakers) });
-    assert_step(&beside, warnings, "install ironlb");
-
-    // The session of n1 is down. That is expected only while OpenELB's pod runs there.
-    for (node, expected) in [("n1", "Warning OpenElbRunning"), ("n2", "Error BgpSessionDown, Warning OpenElbRunning")] {
-        let mut orphaned = facts(&with_session(&json!({"state": "IDLE", "bfd": null})));
-        orphaned.installation.openelb_pods.insert(node.into(), "openelb-system/speaker".to_owned());
-        assert_step(&orphaned, expected, "one at a time");
-        orphaned.installation.controller = None;
-        assert_step(&orphaned, "Warning OpenElbRunning", "install ironlb");
-    }
 }

@@ -69,7 +69,7 @@ fn check_peers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings)
 fn check_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for report in snapshot.speakers.values().filter(|report| report.ready) {
         let Some(details) = ironlb.speakers.get(&report.node) else { continue };
-        if ironlb.openelb_pods.contains_key(&report.node) {
+        if ironlb.openelb_pods.contains_key(&report.node) || ironlb.metallb_pods.contains_key(&report.node) {
             // That pod has the sessions and the port.
             continue;
         }

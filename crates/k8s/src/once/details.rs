@@ -40,6 +40,8 @@ pub struct Details {
     pub refusals: BTreeMap<ObjectRef, String>,
     /// OpenELB's speaker pod on each node, as `namespace/name`. Empty if these pods cannot be read.
     pub openelb_pods: BTreeMap<NodeName, String>,
+    /// The same for the speaker pods of MetalLB that have lost their DaemonSet.
+    pub metallb_pods: BTreeMap<NodeName, String>,
 }
 
 /// Reads the details, and adds the BGP objects and the missing parts to the view.
@@ -75,7 +77,8 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
         pods: objects_or_missing(pods, Part::Pods, missing, issues),
         services: objects_or_missing(services, Part::Services, missing, issues),
         refusals,
-        openelb_pods: openelb_pods(client, trusted).await,
+        openelb_pods: pods_by_node(client, trusted, SPEAKER_LABELS, |_| true).await,
+        metallb_pods: metallb_orphans(client, trusted).await,
     };
 
     issues.sort_unstable();
@@ -90,14 +93,30 @@ async fn check_summaries(client: &Client) -> Result<(), WatchError> {
     answered(summaries.list_metadata(&ListParams::default().limit(1))).await.map(drop)
 }
 
-async fn openelb_pods(client: &Client, trusted: &TrustedNamespaces) -> BTreeMap<NodeName, String> {
+async fn metallb_orphans(client: &Client, trusted: &TrustedNamespaces) -> BTreeMap<NodeName, String> {
+    let mut found = BTreeMap::new();
+    // MetalLB's chart and its manifest use different labels.
+    for labels in
+        ["app.kubernetes.io/name=metallb,app.kubernetes.io/component=speaker", "app=metallb,component=speaker"]
+    {
+        found.extend(pods_by_node(client, trusted, labels, |pod| pod.is_orphan).await);
+    }
+    found
+}
+
+async fn pods_by_node(
+    client: &Client,
+    trusted: &TrustedNamespaces,
+    labels: &str,
+    is_wanted: fn(&PodState) -> bool,
+) -> BTreeMap<NodeName, String> {
     let mut found = BTreeMap::new();
     for namespace in &trusted.others {
-        let labels = Some(SPEAKER_LABELS.to_owned());
+        let labels = Some(labels.to_owned());
         let Ok(pods) = list_selected::<Pods>(client, |client| Api::namespaced(client, namespace), labels).await else {
             continue;
         };
-        for (name, pod) in pods.objects() {
+        for (name, pod) in pods.objects().into_iter().filter(|(_, pod)| is_wanted(pod)) {
             found.extend(pod.node.clone().map(|node| (node, format!("{namespace}/{name}"))));
         }
     }
@@ -177,6 +196,7 @@ fn pod_state(pod: Pod) -> Option<PodState> {
     let mut last_exits = containers.iter().filter_map(|container| container.last_state.as_ref()?.terminated.as_ref());
     Some(PodState {
         is_speaker,
+        is_orphan: pod.metadata.owner_references.is_none_or(|owners| owners.is_empty()),
         node: pod.spec.and_then(|spec| spec.node_name).map(NodeName::from),
         trouble: if is_ready { None } else { Some(why_not_ready(&containers, &conditions)) },
         was_out_of_memory: last_exits.any(|exit| exit.reason.as_deref() == Some("OOMKilled")),

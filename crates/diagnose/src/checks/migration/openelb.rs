@@ -1,7 +1,12 @@
 //! The findings during a migration from OpenELB. The steps are those of `docs/migration-from-openelb.md`.
 
-use ironlb_model::{Part, Reason, Severity, Snapshot};
+use std::collections::BTreeMap;
 
+use ironlb_ipam::{NotOurs, check_ours};
+use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_VALUE};
+use ironlb_model::{ObjectRef, Part, Reason, Severity, Snapshot};
+
+use super::{is_caused_by_old_speakers, warning};
 use crate::finding::{Findings, Installation, ObjectFinding};
 
 const NO_SESSION: &str = "Check that the router has this node as a neighbor before you remove OpenELB. OpenELB also \
@@ -10,6 +15,9 @@ const NO_SESSION: &str = "Check that the router has this node as a neighbor befo
 
 const ROUTER_ID: &str = "Remove `spec.routerId` from the BgpConf, but only after the migration, because OpenELB loses \
     its routes when a BgpConf changes.";
+
+const KEEP_SELECTION: &str = "If ironlb should serve the Service, correct its annotation or class. Keep the chart value \
+    `serviceSelection: annotated`, so that no other Service is exposed.";
 
 /// What the user must do next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,22 +69,19 @@ impl Step {
             // OpenELB's speakers remove ironlb's conditions with each write.
             (_, StatusNotWritten) => true,
             (Self::RemoveWorkloads, reason) => matches!(reason, OpenElbRunning | NotYetAnnounced | NoBgpPeer),
-            (Self::DeletePods, MultipleResponders | NotYetAnnounced) => true,
-            // OpenELB still advertises these Services. A session that is down on another node has its own finding.
-            (Self::DeletePods, reason) => {
-                matches!(reason, BgpSessionDown | NoLocalEndpoint) && finding.object.starts_with("Service ")
-            }
+            // The reports of the speakers name the deleted workloads for some more seconds.
+            (Self::DeletePods, reason) => reason == OpenElbRunning || is_caused_by_old_speakers(finding),
         }
     }
 }
 
-/// Replaces the expected effects of a migration with one warning that names its next step.
-pub(super) fn adapt_to_migration(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+pub(super) fn adapt(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     let Some(step) = Step::next(snapshot, ironlb) else { return };
     found.0.retain(|finding| !step.expects(finding));
     for finding in found.0.iter_mut().filter(|finding| finding.reason == Reason::DuplicateRouterId) {
         *finding = warning(finding.reason, &finding.object, &finding.message, ROUTER_ID);
     }
+    adapt_unselected_services(snapshot, found);
 
     let mut objects = snapshot.openelb.clone();
     if objects.is_empty() {
@@ -85,6 +90,24 @@ pub(super) fn adapt_to_migration(snapshot: &Snapshot, ironlb: &Installation, fou
         check_sessions(snapshot, found);
     }
     found.0.extend(objects.iter().map(|object| warning(Reason::OpenElbRunning, object, "", step.advice())));
+}
+
+/// The usual advice is to serve all Services, which would expose those that OpenELB never served.
+fn adapt_unselected_services(snapshot: &Snapshot, found: &mut Findings) {
+    let unselected =
+        snapshot.services.values().filter(|one| check_ours(one, &snapshot.settings) == Err(NotOurs::NotAnnotated));
+    let unselected: BTreeMap<String, _> =
+        unselected.map(|one| (ObjectRef::Service(one.id.clone()).to_string(), one)).collect();
+
+    for finding in found.0.iter_mut().filter(|one| matches!(one.reason, Reason::NotServed | Reason::ServiceIgnored)) {
+        KEEP_SELECTION.clone_into(&mut finding.fix);
+        let Some(service) = unselected.get(&finding.object) else { continue };
+        finding.message = format!("it lacks the annotation {OPT_IN}: {OPT_IN_VALUE}");
+        // A Service with an address would lose its announcement, so that stays an error.
+        if !service.has_address() {
+            finding.severity = Severity::Warning;
+        }
+    }
 }
 
 /// Only OpenELB's status is read, because a connection to the router could end OpenELB's session.
@@ -97,13 +120,5 @@ fn check_sessions(snapshot: &Snapshot, found: &mut Findings) {
                 found.0.push(warning(Reason::BgpSessionDown, &object, "OpenELB's status shows no session", NO_SESSION));
             }
         }
-    }
-}
-
-fn warning(reason: Reason, object: &str, message: &str, fix: &str) -> ObjectFinding {
-    ObjectFinding {
-        severity: Severity::Warning,
-        fix: fix.to_owned(),
-        ..ObjectFinding::new(reason.name(), object, message)
     }
 }

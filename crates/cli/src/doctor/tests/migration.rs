@@ -1,0 +1,83 @@
+use super::*;
+
+fn assert_step(facts: &ClusterFacts, expected: &str, step: &str) {
+    let text = examine(facts).text().to_string();
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(names(facts) == expected && (text.contains(step) || line.contains(step)), "{text}");
+    for forbidden in ["remove MetalLB", "serviceSelection: all", "serviceSelection to all"] {
+        assert!(!line.contains(forbidden), "{text}");
+    }
+}
+
+#[test]
+fn a_correct_migration_from_openelb_has_no_error_and_names_the_next_step() {
+    let of_openelb =
+        json!({"conditions": null, "nodesPeerStatus": {"n1": {"peerState": {"sessionState": "ESTABLISHED"}}}});
+    let withheld = json!([{"vip": "192.0.2.100", "reason": "OpenElbRunning", "message": "m"}]);
+    let passive = json!({"status": {"bgp": null, "layer2": null, "withheld": withheld}});
+    let mut beside = facts(&json!({
+        "BgpPeer leaf": {"status": of_openelb}, "BgpConf default": {"status": null}, "Eip lan": {"status": null},
+        "Speaker n1": passive, "Speaker n2": passive,
+    }));
+    beside.snapshot.openelb.push("DaemonSet".to_owned());
+    let warnings = "Warning OpenElbRunning, Warning BgpSessionDown";
+    assert_step(&beside, warnings, "remove OpenELB in the order");
+    assert_step(&beside, warnings, "\n  n2 to BgpPeer leaf: ");
+
+    beside.snapshot.speakers.clear();
+    beside.installation = Default::default();
+    beside.installation.missing.push(Missing { is_forbidden: false, is_not_found: true, ..missing(Part::Speakers) });
+    assert_step(&beside, warnings, "install ironlb");
+
+    // The session of n1 is down. That is expected only while OpenELB's pod runs there.
+    for (node, expected) in [("n1", "Warning OpenElbRunning"), ("n2", "Error BgpSessionDown, Warning OpenElbRunning")] {
+        let mut orphaned = facts(&with_session(&json!({"state": "IDLE", "bfd": null})));
+        orphaned.installation.openelb_pods.insert(node.into(), "openelb-system/speaker".to_owned());
+        assert_step(&orphaned, expected, "one at a time");
+        orphaned.installation.controller = None;
+        assert_step(&orphaned, "Warning OpenElbRunning", "install ironlb");
+    }
+}
+
+#[test]
+fn old_reports_and_a_service_that_openelb_never_served_do_not_stop_the_migration() {
+    let withheld = json!([{"vip": "192.0.2.100", "reason": "OpenElbRunning", "message": "m"}]);
+    let mut facts = facts(&json!({
+        "Speaker n2": {"status": {"layer2": null, "withheld": withheld}},
+        "Eip lan": {"metadata": {"annotations": {"eip.openelb.kubesphere.io/is-default-eip": "true"}}},
+        "Service private": {"metadata": {"namespace": "shop"}, "spec": service("")["spec"]},
+    }));
+    facts.snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
+    assert_eq!(names(&facts), "Error OpenElbRunning, Error NotServed");
+    facts.installation.openelb_pods.insert("n1".into(), "openelb-system/speaker".to_owned());
+    assert_step(&facts, "Warning OpenElbRunning, Warning NotServed", "one at a time");
+}
+
+#[test]
+fn a_migration_from_metallb_has_errors_only_before_step_3_and_for_real_faults() {
+    let foreign = json!({"status": {"conditions": [assigned("False", "OtherLoadBalancer")]}});
+    for (mut patch, expected, step) in [
+        (json!({"Eip lan": null, "Eip routed": null}), "Error OtherLoadBalancer, Warning NoEip", "step by step"),
+        (json!({}), "Warning OtherLoadBalancer", "hand over (step 4)"),
+        (json!({"Eip lan": null}), "Error OtherLoadBalancer, Warning OtherLoadBalancer", "Service shop/web"),
+    ] {
+        (patch["Service web"], patch["Service far"]) = (foreign.clone(), foreign.clone());
+        let mut facts = facts(&patch);
+        let object = "DaemonSet metallb-system/speaker".to_owned();
+        facts.snapshot.other_load_balancers.push(OtherLoadBalancer {
+            product: Product::MetalLb,
+            object,
+            serves_classless: true,
+        });
+        assert_step(&facts, expected, step);
+    }
+
+    // The session of n1 is down. That is expected only while MetalLB's pod runs there.
+    for (node, expected) in
+        [("n1", "Warning OtherLoadBalancer"), ("n2", "Error BgpSessionDown, Warning OtherLoadBalancer")]
+    {
+        let mut orphaned = facts(&with_session(&json!({"state": "IDLE", "bfd": null})));
+        orphaned.installation.metallb_pods.insert(node.into(), "metallb-system/speaker".to_owned());
+        assert_step(&orphaned, expected, "one at a time (step 5");
+    }
+}

@@ -1,0 +1,54 @@
+//! The findings during a migration from MetalLB. The steps are those of `docs/migration-from-metallb.md`.
+
+use std::collections::BTreeSet;
+
+use ironlb_model::{ObjectRef, OtherLoadBalancer, Pools, Product, Reason, Snapshot};
+
+use super::{is_caused_by_old_speakers, warning};
+use crate::finding::{Findings, Installation};
+
+const FOLLOW_GUIDE: &str = "To replace MetalLB, follow docs/migration-from-metallb.md step by step. Do not remove or \
+    reconfigure MetalLB first, because its controller can then clear the address of every Service. To run both load \
+    balancers, follow the message.";
+
+const HAND_OVER: &str = "ironlb waits for the hand-over, and MetalLB still announces the addresses. Finish step 3 of \
+    docs/migration-from-metallb.md, which stops MetalLB's controller, and review any other findings. Then hand over \
+    (step 4).";
+
+const DELETE_PODS: &str = "ironlb has taken over. Delete MetalLB's remaining pods one at a time (step 5 of \
+    docs/migration-from-metallb.md).";
+
+pub(super) fn adapt(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+    if let Some(metallb) = snapshot.other_load_balancers.iter().find(|other| other.product == Product::MetalLb) {
+        before_hand_over(snapshot, metallb, found);
+    } else if !ironlb.metallb_pods.is_empty() && ironlb.controller.is_some() {
+        found.0.retain(|finding| !is_caused_by_old_speakers(finding));
+        for pod in ironlb.metallb_pods.values() {
+            found.0.push(warning(Reason::OtherLoadBalancer, &format!("Pod {pod}"), "", DELETE_PODS));
+        }
+    }
+}
+
+fn before_hand_over(snapshot: &Snapshot, metallb: &OtherLoadBalancer, found: &mut Findings) {
+    // The hand-over does not help against a third load balancer, or for an address that is in no Eip.
+    let others = snapshot.other_load_balancers.iter().filter(|other| *other != metallb);
+    let mut still_errors: BTreeSet<String> = others.map(ToString::to_string).collect();
+    let pools = Pools::new(snapshot);
+    let mut has_pools = false;
+    for (address, service) in snapshot.foreign_addresses() {
+        if snapshot.also_served_by(service) == Some(metallb) && pools.spanning(address).is_some() {
+            has_pools = true;
+        } else {
+            still_errors.insert(ObjectRef::Service(service.id.clone()).to_string());
+        }
+    }
+
+    for finding in found.0.iter_mut().filter(|finding| finding.reason == Reason::OtherLoadBalancer) {
+        FOLLOW_GUIDE.clone_into(&mut finding.fix);
+    }
+    // Step 3 creates the pools.
+    if has_pools {
+        found.0.retain(|finding| finding.reason != Reason::OtherLoadBalancer || still_errors.contains(&finding.object));
+        found.0.push(warning(Reason::OtherLoadBalancer, &metallb.to_string(), "", HAND_OVER));
+    }
+}
