@@ -7,8 +7,10 @@ use anyhow::{Context, Result, ensure};
 use ironlb_lab::wait_for;
 use serde_json::{Value, json};
 
-use super::explain::Plugin;
-use crate::cluster::PATIENCE;
+use super::connections::connecting_gives;
+use super::explain::{Plugin, contains};
+use crate::cluster::{CLIENT, PATIENCE};
+use crate::long_connection::LongConnection;
 use crate::namespace::{SCENARIO as LABEL, TestNamespace};
 use crate::page::Page;
 use crate::release::{self, checkout};
@@ -20,7 +22,7 @@ use crate::{owner, web};
 /// It installs ironlb again, with the values that `ironlb migrate` writes.
 pub const SCENARIO: Scenario = Scenario {
     name: "from-metallb",
-    shows: "beside MetalLB, ironlb serves only Services with its class; the commands of the guide and of the way back change no address; addresses come back if MetalLB clears the statuses during its removal",
+    shows: "beside MetalLB, ironlb serves only Services with its class; the commands of the guide and of the way back change no address; open connections survive the hand-over; addresses come back if MetalLB clears the statuses during its removal",
     first_address: 40,
     run: |ns| Box::pin(run(ns)),
 };
@@ -49,10 +51,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     install(&guide).await?;
     guide.check("Check once more").await?;
     beside_metallb(ns).await?;
-    guide.step("## 4. Hand over").await?;
-    row::check(ns, &taken_over()).await?;
+    hand_over(&guide).await?;
     ensure!(guide.speakers().await? == cluster.site.nodes().len(), "MetalLB's speakers ended before step 5");
-    guide.step("**With BGP**").await?;
+    guide.step("## 5. Stop").await?;
     ensure!(guide.speakers().await? == 0, "MetalLB's speakers still run");
     guide.check("Confirm that each address").await?;
     web::answers_come_from_all(ns, ns.vip(0), 1).await?;
@@ -79,6 +80,28 @@ async fn install(guide: &Guide<'_>) -> Result<()> {
     guide.run(&format!("kubectl label --overwrite -f moved/ironlb.yaml {LABEL}={}", guide.ns.name())).await?;
     let left = SERVICES.map(|(name, _, _, addresses)| row(name).is_held_by_other(addresses));
     row::check(guide.ns, &left).await
+}
+
+/// Step 4. MetalLB may have chosen any node, so the client opens a connection through each one.
+async fn hand_over(guide: &Guide<'_>) -> Result<()> {
+    let (ns, vip) = (guide.ns, guide.ns.vip(0));
+    let client = ns.cluster().site.netns(CLIENT);
+    let mut open = Vec::new();
+    guide.check("Wait until all nodes have loaded").await?;
+    for node in ns.cluster().site.nodes() {
+        connecting_gives(&node.netns(), (vip, 80).into(), Ok(())).await?;
+        client.exec(&["ip", "route", "add", &vip.to_string(), "via", &node.ipv4().to_string()]).await?;
+        let connection = LongConnection::begin(ns.cluster(), vip);
+        client.exec(&["ip", "route", "delete", &vip.to_string()]).await?;
+        open.push(connection?);
+    }
+    guide.doctor_names("(step 4)").await?;
+
+    guide.step("## 4. Hand over").await?;
+    row::check(ns, &taken_over()).await?;
+    owner::first_answer(ns.cluster(), vip).await?;
+    open.iter_mut().try_for_each(LongConnection::works)?;
+    guide.doctor_names("(step 5").await
 }
 
 /// ironlb answers only for a Service with its class, and gives no address to one without a class.
@@ -158,6 +181,14 @@ impl Guide<'_> {
     async fn check(&self, behind: &str) -> Result<()> {
         wait_for(PATIENCE, "the check of the guide to pass", || async { self.step(behind).await.map(|_| Some(())) })
             .await
+    }
+
+    /// Waits until `doctor` finds no error, and names this step.
+    async fn doctor_names(&self, step: &str) -> Result<()> {
+        wait_for(PATIENCE, "doctor to name the next step", || async {
+            contains(&self.run("ironlb doctor --no-connect --output json").await?, &[step]).map(Some)
+        })
+        .await
     }
 
     /// The number of MetalLB's speaker pods.
