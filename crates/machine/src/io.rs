@@ -10,7 +10,7 @@ use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
     ServiceId, SpeakerReport, Timestamp, WallTime,
 };
-use ironlb_rules::LostNodes;
+use ironlb_rules::{LostNodes, RuleDecision};
 
 use crate::HandOver;
 
@@ -181,6 +181,24 @@ pub struct Decision {
     /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file
     /// and corrects no write of another process, because that may be the next speaker.
     pub kept: Option<(Arc<HandOver>, Vec<HelloKey>)>,
+}
+
+impl Decision {
+    /// The input for the state machine of the nftables rules.
+    #[must_use]
+    pub fn for_rules(&self) -> RuleDecision {
+        RuleDecision {
+            snapshot: Arc::clone(&self.snapshot),
+            interfaces: Arc::clone(&self.interfaces),
+            is_current: self.is_current,
+            last_contact: self.last_contact,
+            step: Arc::clone(&self.step),
+            report: (&self.report.shared).into(),
+            heard: self.heard.clone(),
+            lost: self.lost.clone(),
+            move_requests: self.move_requests.clone(),
+        }
+    }
 }
 
 /// What the Speaker object shows of the decisions.

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ironlb_announce::{Memory, Snapshot, Step, Vip, WithholdCause, vips};
 use ironlb_model::{
-    Interface, InterfaceName, Interfaces, LostHellos, Neighbor, NodeName, Peering, Prefix, RoutingNumbers, ServiceMap,
-    SpeakerReport, Timestamp, is_link_local, is_subnet,
+    BlockedPath, Interface, InterfaceName, Interfaces, IpFamily, LostHellos, Neighbor, NodeName, Peering, Prefix,
+    ReportedInterface, RoutingNumbers, ServiceMap, SpeakerReport, Timestamp, is_link_local, is_subnet,
 };
 
 use crate::{NodeProbes, Placement};
@@ -15,13 +15,14 @@ use crate::{NodeProbes, Placement};
 pub type LostNodes = BTreeMap<NodeName, BTreeMap<InterfaceName, LostHellos>>;
 
 /// How the node handles Services.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ProxyMode {
     /// kube-proxy in the mode `iptables` or `nftables`.
     Netfilter,
     /// kube-proxy in the mode `ipvs`. It has conntrack entries, but remembers the pod in a table of its own.
     Ipvs,
     /// Another proxy may serve a connection without a conntrack entry.
+    #[default]
     Unknown,
 }
 
@@ -33,6 +34,28 @@ pub enum ConnectionDraining {
     Auto,
     Always,
     Never,
+}
+
+/// What the rules read of the report of this node. The whole report can list 10,000 vips.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OwnReport {
+    pub(crate) node: NodeName,
+    pub(crate) interfaces: Vec<ReportedInterface>,
+    pub(crate) gateways: BTreeSet<IpAddr>,
+    pub(crate) forwards: BTreeSet<IpFamily>,
+    pub(crate) blocked_paths: BTreeSet<BlockedPath>,
+}
+
+impl From<&SpeakerReport> for OwnReport {
+    fn from(report: &SpeakerReport) -> Self {
+        Self {
+            node: report.node.clone(),
+            interfaces: report.interfaces.clone(),
+            gateways: report.gateways.clone(),
+            forwards: report.forwards.clone(),
+            blocked_paths: report.blocked_paths.clone(),
+        }
+    }
 }
 
 /// The facts that the rules follow from.
@@ -49,8 +72,7 @@ pub struct RuleInputs<'a> {
     /// `last_contact`.
     pub proxy_changed_at: Option<Timestamp>,
     pub step: &'a Step,
-    /// The report of this node.
-    pub report: &'a SpeakerReport,
+    pub report: &'a OwnReport,
     /// For each LAN: the other nodes whose hellos arrive.
     pub heard: &'a BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     pub lost: &'a LostNodes,

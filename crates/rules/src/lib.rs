@@ -1,23 +1,30 @@
 //! The nftables rules of one node, from its decision what to announce (`docs/design/connections.md`).
 //!
+//! - `machine`: when the rules are loaded, and when other nodes are probed;
 //! - `plan`: the rules for all vips;
 //! - `draining`: to which node a packet of an unknown connection goes, and whether it arrives;
 //! - `pod_failover`: which pods get no connections, because their node is dead.
 //!
-//! This crate does no IO. The crate `nftables` loads the rules, and `speaker/src/rules.rs` has the loop.
+//! This crate does no IO. The crate `nftables` loads the rules, and `speaker/src/rules.rs` has the loop around the machine.
 //!
-//! Start reading at [`RuleInputs::plan`].
+//! Start reading at [`RulesMachine`], and then `plan.rs`.
 
 #![forbid(unsafe_code)]
 
 mod draining;
 mod inputs;
+mod io;
+mod machine;
+mod missing;
 mod placement;
 mod plan;
 mod pod_failover;
 
 pub use draining::{NodeProbes, PathChecks};
-pub use inputs::{ConnectionDraining, LostNodes, ProxyMode, RuleInputs};
+pub use inputs::{ConnectionDraining, LostNodes, OwnReport, ProxyMode, RuleInputs};
+pub use io::{Accepted, Facts, Frame, Input, Output, ProxySettings, RuleDecision, RuleSettings, Sockets, Status};
+pub use machine::{CHECK_INTERVAL, RulesMachine};
+pub use missing::MissingRules;
 pub use placement::Placement;
 pub use plan::RulePlan;
 pub use pod_failover::{ChosenPods, DeadNodes, ObservedPods, PodRules};

@@ -26,6 +26,12 @@ pub struct RulePlan {
     pub other_proxy: Option<&'static str>,
 }
 
+impl RulePlan {
+    pub(crate) fn families_with(&self, test: fn(&Rules) -> bool) -> BTreeSet<IpFamily> {
+        self.rules.iter().filter(|(_, rules)| test(rules)).map(|(family, _)| *family).collect()
+    }
+}
+
 impl RuleInputs<'_> {
     /// Computes the rules, except those of pod failover. This reads all Services, so do not call it
     /// in the thread that sends hellos.

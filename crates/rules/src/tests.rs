@@ -34,6 +34,7 @@ struct Decided {
     snapshot: Arc<Snapshot>,
     placements: ServiceMap<Placement>,
     step: Step,
+    report: OwnReport,
 }
 
 impl Node0 {
@@ -84,10 +85,12 @@ impl Node0 {
     }
 
     fn decide(&self) -> Decided {
+        let step = self.step();
         Decided {
             snapshot: Objects::new(&self.site, &self.view.node, &mut Reducer::default()).reduced,
             placements: Reducer::default().update(&self.site.services, &self.site.endpoints, Placement::of),
-            step: self.step(),
+            report: (&step.announcements.report).into(),
+            step,
         }
     }
 
@@ -95,7 +98,7 @@ impl Node0 {
         self.inputs(&self.decide()).plan()
     }
 
-    fn inputs<'a>(&'a self, Decided { snapshot, placements, step }: &'a Decided) -> RuleInputs<'a> {
+    fn inputs<'a>(&'a self, Decided { snapshot, placements, step, report }: &'a Decided) -> RuleInputs<'a> {
         let Self { ref view, is_current, proxy, ref probes, .. } = *self;
         let interfaces = &view.interfaces;
         RuleInputs {
@@ -107,7 +110,7 @@ impl Node0 {
             lost: const { &BTreeMap::new() },
             masquerade_mark: Some(0x4000),
             step,
-            report: &step.announcements.report,
+            report,
             heard: const { &BTreeMap::new() },
             interfaces,
             proxy,

@@ -17,7 +17,7 @@ use hyper_util::rt::TokioIo;
 use ironlb_announce::{ProxyAnswer, ProxyProbe};
 use ironlb_host::essential_task;
 use ironlb_k8s::send_if_changed;
-use ironlb_rules::ProxyMode;
+use ironlb_rules::{ProxyMode, ProxySettings};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -189,19 +189,10 @@ fn has_local_endpoints(body: &str) -> bool {
     serde_json::from_str::<serde_json::Value>(body).is_ok_and(|body| body["localEndpoints"].as_u64() > Some(0))
 }
 
-/// What the nftables rules need to know of kube-proxy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ProxySettings {
-    pub(crate) mode: ProxyMode,
-    /// The packet mark for which it masquerades. `None` if that is unknown.
-    pub(crate) masquerade_mark: Option<u32>,
-}
-
 /// Reads the settings of kube-proxy now, and again after each `pause`. Known settings stay while kube-proxy is down,
 /// because its rules stay.
 pub(crate) async fn follow_settings(pause: Duration) -> watch::Receiver<ProxySettings> {
-    let unknown = ProxySettings { mode: ProxyMode::Unknown, masquerade_mark: None };
-    let (found, settings) = watch::channel(read_settings(pause).await.unwrap_or(unknown));
+    let (found, settings) = watch::channel(read_settings(pause).await.unwrap_or_default());
     tokio::spawn(essential_task("kube-proxy settings", async move {
         while timeout(pause, found.closed()).await.is_err() {
             if let Some(settings) = read_settings(pause).await {

@@ -11,6 +11,7 @@ use ironlb_layer2::{Config, Layer2, Observation, Rate};
 use ironlb_machine::Speaker;
 use ironlb_membership::Timing;
 use ironlb_model::{NodeName, RoutingNumbers};
+use ironlb_rules::RuleSettings;
 use ironlb_telemetry::{Liveness, Metrics, Readiness};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -22,7 +23,7 @@ use crate::bgp::BgpSessions;
 use crate::kept_snapshot::{KeptSnapshot, SnapshotFile};
 use crate::kube_proxy::KubeProxy;
 use crate::metrics::SpeakerMetrics;
-use crate::rules::{NodeRules, RuleSettings};
+use crate::rules::NodeRules;
 use crate::state_directory::StateDirectory;
 use crate::writes::{Places, Writes};
 use crate::{machine_loop, worker};
@@ -79,7 +80,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let seed = seed(&incarnation);
     let bgp = BgpSessions::start(seed, restarted);
     let numbers = RoutingNumbers { mark_mask, first_table, rule_priority };
-    let settings = RuleSettings { is_enabled: nftables, numbers, draining: connection_draining.into(), pod_failover };
+    let settings = nftables.then_some(RuleSettings { numbers, draining: connection_draining.into(), pod_failover });
     let rules = NodeRules::start(settings, seed, state.clone(), layer2.interfaces(), &mut tasks)?;
     let speaker_metrics = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
 

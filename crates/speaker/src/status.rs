@@ -13,13 +13,13 @@ use ironlb_model::{
     BgpSummary, Carrier, EipName, InterfaceName, LanReport, NodeName, Outage, Reason, ReportedConflict, SpeakerReport,
     SpeakerSummary, WallTime,
 };
+use ironlb_rules::MissingRules;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::bgp::BgpFacts;
 use crate::kernel_answers::KernelAnswers;
 use crate::losses::Instability;
 use crate::return_path::UnusableGateways;
-use crate::rules::MissingRules;
 
 /// The report of the machine, and what only the kernel, the Secret and the BGP sessions show.
 #[derive(Debug, Clone, PartialEq)]

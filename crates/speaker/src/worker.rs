@@ -198,7 +198,7 @@ impl Worker {
 
     fn local_facts(&mut self, stale_since: Option<Timestamp>, last_contact: Option<Timestamp>) -> LocalFacts {
         let context = &mut self.context;
-        let rules = context.rules.status.borrow().clone();
+        let rules = context.rules.status.borrow().decided.clone();
         LocalFacts {
             forwards: rules.forwards,
             receives_forwarded: rules.is_receiving,
@@ -223,7 +223,7 @@ impl Worker {
     fn apply(&mut self, decision: Arc<Decision>) {
         let Context { node, stores, kept, bgp, kube_proxy, rules, .. } = &mut self.context;
         if self.decision.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &decision)) {
-            rules.decision.send_replace(Some(Arc::clone(&decision)));
+            rules.decision.send_replace(Some(Arc::new(decision.for_rules())));
         }
         let Decision { snapshot, step, runs_bgp, .. } = &*decision;
 
@@ -256,7 +256,7 @@ impl Worker {
     }
 
     fn choose_aggregates(&mut self) {
-        let rules = self.context.rules.status.borrow();
+        let rules = &self.context.rules.status.borrow().decided;
         if let Some(decision) = &self.decision
             && !rules.is_pending
         {
@@ -405,13 +405,13 @@ impl Worker {
         let rules = rules.status.borrow().clone();
 
         SpeakerFacts {
-            missing_rules: rules.missing,
+            missing_rules: rules.decided.missing.zip(rules.missing_since),
             stuck_rules: rules.stuck,
-            avoided: rules.avoided,
-            uncovered: rules.uncovered,
+            avoided: rules.avoided_since.map(|since| (rules.decided.avoided, since)),
+            uncovered: rules.uncovered_since.map(|since| (rules.decided.uncovered, since)),
             unwritten_summary: self.context.writes.problem_of_summary(),
-            receives_forwarded: rules.is_receiving,
-            forwards_awaited: rules.forwards_awaited,
+            receives_forwarded: rules.decided.is_receiving,
+            forwards_awaited: rules.decided.forwards_awaited,
             report: report.clone(),
             kernel_answers: self.kernel_answers.clone(),
             disabled_forwarding: self.disabled_forwarding.clone(),

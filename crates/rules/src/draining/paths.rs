@@ -16,7 +16,7 @@ use ironlb_model::{
 };
 
 use super::ring::Rings;
-use crate::{ConnectionDraining, RuleInputs};
+use crate::{ConnectionDraining, OwnReport, RuleInputs};
 
 /// The time between two rounds of probes.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -281,7 +281,7 @@ fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
 }
 
 /// The path to each neighbor on this interface that can be in a ring with this node. `own` is this node's report.
-fn paths_of_group(group: &VipGroup<'_>, interface: u32, rings: &Rings<'_>, own: &SpeakerReport) -> Vec<Path> {
+fn paths_of_group(group: &VipGroup<'_>, interface: u32, rings: &Rings<'_>, own: &OwnReport) -> Vec<Path> {
     let Some((_, lan)) = rings.lans_of(group.first).find(|(nic, _)| nic.index == interface) else { return Vec::new() };
     if !rings.may_include(&own.node, group.eip, lan) {
         return Vec::new();

@@ -1,39 +1,27 @@
-//! The sockets for [`PathChecks`].
+//! The socket for the probes of [`PathChecks`](ironlb_rules::PathChecks).
 
-use ironlb_host::clock;
-use ironlb_host::path_probe::{ProbeListener, send_probe};
-use ironlb_rules::PathChecks;
+use ironlb_host::path_probe::ProbeListener;
+use ironlb_model::ProbeTag;
 use ironlb_telemetry::fields;
-use tracing::{debug, warn};
+use tracing::warn;
 
+/// Open while a check runs.
 #[derive(Default)]
-pub(super) struct PathProber {
-    pub(super) checks: PathChecks,
-    /// Open while a check runs.
-    listener: Option<ProbeListener>,
-}
+pub(super) struct PathListener(Option<ProbeListener>);
 
-impl PathProber {
-    /// Reads the probes of other nodes, and sends those of this node.
-    pub(super) fn run_round(&mut self) {
-        match self.listener.take().map_or_else(ProbeListener::open, Ok) {
-            Ok(listener) => {
-                let listener = self.listener.insert(listener);
-                for tag in listener.receive() {
-                    self.checks.hear(tag);
-                }
-            }
-            Err(error) => warn!({ fields::ERROR } = %error, "cannot listen for probes; forwarding without a check"),
-        }
-
-        for probe in self.checks.next_round(clock::now()) {
-            if let Err(error) = send_probe(&probe) {
-                debug!(to = %probe.to, { fields::ERROR } = %error, "cannot probe the path to a node");
+impl PathListener {
+    /// The probes that have arrived since the last call. The first call opens the socket.
+    pub(super) fn receive(&mut self) -> Vec<ProbeTag> {
+        match self.0.take().map_or_else(ProbeListener::open, Ok) {
+            Ok(listener) => self.0.insert(listener).receive().collect(),
+            Err(error) => {
+                warn!({ fields::ERROR } = %error, "cannot listen for probes; forwarding without a check");
+                Vec::new()
             }
         }
+    }
 
-        if self.checks.poll_timeout().is_none() {
-            self.listener = None;
-        }
+    pub(super) fn close(&mut self) {
+        self.0 = None;
     }
 }

@@ -1,4 +1,4 @@
-//! The sockets for the pings of [`DeadNodes`](ironlb_rules::DeadNodes).
+//! The sockets for the pings of pod failover.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,6 +1,6 @@
 //! The tables of this speaker in the kernel.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 use std::{fs, io};
@@ -9,6 +9,7 @@ use ironlb_host::backoff::Backoff;
 use ironlb_host::clock;
 use ironlb_model::{IpFamily, Rules, Timestamp};
 use ironlb_nftables::{DeadFlows, Feature, LoadedTable, RECEIVED, SENT};
+use ironlb_rules::Accepted;
 use ironlb_telemetry::fields;
 use tracing::{info, warn};
 
@@ -108,7 +109,6 @@ impl Tables {
         self.deletions_left -= u8::from(has_tried);
     }
 
-    /// Only the running speaker can know that a node has returned, so these rules must not outlast a hand-over.
     pub(super) fn end_pod_failover(&mut self) {
         self.all.retain(|(feature, _), _| *feature != Feature::Pods);
         self.deleted.clear();
@@ -184,7 +184,7 @@ impl Tables {
     }
 
     /// True if a firewall of this node drops forwarded packets.
-    pub(super) fn is_blocked(&self) -> bool {
+    fn is_blocked(&self) -> bool {
         self.dropped_probes >= DROPPED_PROBES
     }
 
@@ -192,8 +192,22 @@ impl Tables {
         self.all.clear();
     }
 
-    pub(super) fn has(&self, family: IpFamily, feature: Feature) -> bool {
-        self.all.get(&(feature, family)).is_some_and(Result::is_ok)
+    pub(super) fn accepted(&self) -> Accepted {
+        Accepted {
+            pods: self.families_with(Feature::Pods),
+            forward: self.families_with(Feature::Forward),
+            reject: self.families_with(Feature::Reject),
+            errors: self.errors(),
+            is_conntrack_strict: self.is_conntrack_strict(),
+            is_blocked_by_firewall: self.is_blocked(),
+        }
+    }
+
+    fn families_with(&self, feature: Feature) -> BTreeSet<IpFamily> {
+        IpFamily::ALL
+            .into_iter()
+            .filter(|family| self.all.get(&(feature, *family)).is_some_and(Result::is_ok))
+            .collect()
     }
 
     /// Why the kernel has refused a table of this feature.
@@ -202,12 +216,12 @@ impl Tables {
     }
 
     /// True if conntrack does not tell the packets of unknown connections from other invalid packets.
-    pub(super) fn is_conntrack_strict(&self) -> bool {
+    fn is_conntrack_strict(&self) -> bool {
         self.sysctls.get("loose").is_some_and(|value| value.trim() == "0")
     }
 
     /// The refused tables, each with the error of the kernel.
-    pub(super) fn errors(&self) -> Option<String> {
+    fn errors(&self) -> Option<String> {
         let errors = self.all.iter().filter_map(|((feature, family), table)| {
             Some(format!("{} for {family} ({})", feature.name(), table.as_ref().err()?))
         });

@@ -83,7 +83,7 @@ impl Cluster {
         let decision @ Decision { snapshot, is_current, step, report, heard, .. } =
             self.processes[pid].rules.as_deref()?;
         let (is_current, report, interfaces) =
-            (*is_current, &report.shared, &self.interfaces(self.processes[pid].node));
+            (*is_current, &(&report.shared).into(), &self.interfaces(self.processes[pid].node));
         let (proxy, probes) = (ProxyMode::Netfilter, &NodeProbes::default());
         let numbers = ironlb_model::RoutingNumbers::DEFAULT;
         Some(work(

@@ -1,4 +1,4 @@
-//! Which cause of missing rules a node reports. Pure.
+//! Which cause of missing rules a node reports.
 
 use std::net::IpAddr;
 
@@ -6,7 +6,7 @@ use ironlb_model::BlockedPath;
 
 /// Why some rules are missing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum MissingRules {
+pub enum MissingRules {
     #[error(
         "the kernel rejected these nftables tables: {0}; the speaker needs NET_ADMIN, Linux 5.13 and the kernel \
          options in docs/connections.md"
@@ -55,27 +55,27 @@ pub(crate) enum MissingRules {
 
 /// Everything that keeps rules of this node from working.
 #[derive(Debug, Default)]
-pub(super) struct Obstacles {
-    pub(super) blocked_path: Option<BlockedPath>,
-    pub(super) other_proxy: Option<&'static str>,
-    pub(super) refused_tables: Option<String>,
-    pub(super) is_proxy_unsupported: bool,
+pub(crate) struct Obstacles {
+    pub(crate) blocked_path: Option<BlockedPath>,
+    pub(crate) other_proxy: Option<&'static str>,
+    pub(crate) refused_tables: Option<String>,
+    pub(crate) is_proxy_unsupported: bool,
     /// False without connection draining, because no other feature needs loose tracking.
-    pub(super) is_conntrack_too_strict: bool,
-    pub(super) is_blocked_by_firewall: bool,
-    pub(super) vip_with_too_many_nodes: Option<IpAddr>,
+    pub(crate) is_conntrack_too_strict: bool,
+    pub(crate) is_blocked_by_firewall: bool,
+    pub(crate) vip_with_too_many_nodes: Option<IpAddr>,
     /// False without pod failover, because no other feature needs the bit.
-    pub(super) lacks_masquerade_bit: bool,
+    pub(crate) lacks_masquerade_bit: bool,
 }
 
 impl Obstacles {
     /// True if this node forwards no packets, whichever tables it has.
-    pub(super) fn prevent_forwarding(&self) -> bool {
+    pub(crate) fn prevent_forwarding(&self) -> bool {
         self.is_proxy_unsupported || self.is_conntrack_too_strict || self.is_blocked_by_firewall
     }
 
     /// The condition of the Speaker has room for one cause.
-    pub(super) fn cause_to_report(&self) -> Option<MissingRules> {
+    pub(crate) fn cause_to_report(&self) -> Option<MissingRules> {
         // The obstacles to a cordon come first, because a node can lack an unrelated table forever.
         if let Some(path) = &self.blocked_path {
             return Some(MissingRules::BlockedByNetwork(path.clone()));
@@ -106,7 +106,7 @@ impl Obstacles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::site::ip;
+    use ironlb_sim::site::ip;
 
     fn add(obstacles: &mut Obstacles, cause: MissingRules) {
         match cause {
