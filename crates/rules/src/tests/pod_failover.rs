@@ -1,8 +1,10 @@
 //! Node 0 owns the vip, and node 2 loses its hellos.
 
+mod machine;
 mod pings;
 mod random;
 
+use std::mem::take;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -11,6 +13,8 @@ use ironlb_model::{Endpoint, Endpoints, FailoverPort, LostHellos, MacAddr, Outag
 use ironlb_sim::site::endpoint;
 
 use super::*;
+
+const TICK: Duration = Duration::from_millis(50);
 
 const HTTP: Port = Port { transport: Transport::Tcp, number: 80 };
 
@@ -29,6 +33,15 @@ fn web(nodes: impl IntoIterator<Item = u32>) -> SliceTargets {
     slice(nodes, &[("", Transport::Tcp, 8080)])
 }
 
+fn machine(draining: ConnectionDraining) -> RulesMachine {
+    RulesMachine::new(RuleSettings { numbers: RoutingNumbers::DEFAULT, draining, pod_failover: true })
+}
+
+fn answer_of(address: IpAddr) -> Frame {
+    Frame { interface: "eth0".into(), sender: Some((address, MacAddr([2; 6]))) }
+}
+
+/// The machine of node 0, with its kernel and its LAN.
 struct Failure {
     node: Node0,
     heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
@@ -36,12 +49,19 @@ struct Failure {
     last_contact: Option<Timestamp>,
     proxy_changed_at: Option<Timestamp>,
     masquerade_mark: Option<u32>,
-    dead: DeadNodes,
-    /// The nodes whose pods got no new connections in the last rules.
-    avoided: BTreeMap<NodeName, Outage>,
-    chosen: ChosenPods,
-    /// The removed pods in the last rules.
-    removed: Vec<SocketAddr>,
+    has_handed_over: bool,
+    machine: RulesMachine,
+    /// The rules in the kernel.
+    loaded: Rules,
+    loads: u32,
+    load_takes: Duration,
+    refuses_pods_table: bool,
+    /// True if the machine has reported a death by [`Output::ForgetSlowPods`].
+    has_new_death: bool,
+    /// What waits in the sockets.
+    frames: Vec<Frame>,
+    ping_replies: Vec<IpAddr>,
+    loses_answers: bool,
     now: Timestamp,
     /// The hosts that answer probes.
     answering: BTreeSet<IpAddr>,
@@ -59,10 +79,17 @@ impl Failure {
             last_contact: None,
             proxy_changed_at: None,
             masquerade_mark: Some(0x4000),
-            dead: DeadNodes::default(),
-            avoided: BTreeMap::new(),
-            chosen: ChosenPods::default(),
-            removed: Vec::new(),
+            has_handed_over: false,
+            // Without connection draining, all probes are those of pod failover.
+            machine: machine(ConnectionDraining::Never),
+            loaded: Rules::default(),
+            loads: 0,
+            load_takes: Duration::ZERO,
+            refuses_pods_table: false,
+            has_new_death: false,
+            frames: Vec::new(),
+            ping_replies: Vec::new(),
+            loses_answers: false,
             now: Timestamp::ZERO,
             answering: BTreeSet::new(),
             hellos_arrive: true,
@@ -90,60 +117,118 @@ impl Failure {
         edit_service(&mut self.node.site, "s0", change);
     }
 
-    /// Decides, and returns the ports of the rules.
-    fn ports(&mut self) -> Vec<FailoverPort> {
-        let (decided, pods) = (self.node.decide(), &self.node.site.endpoints);
-        let Self { ref heard, ref lost, last_contact, proxy_changed_at, masquerade_mark, .. } = *self;
-        let inputs = self.node.inputs(&decided);
-        let inputs = RuleInputs { heard, lost, last_contact, proxy_changed_at, masquerade_mark, ..inputs };
-        self.dead.update(&inputs, pods, self.now);
-        let mut pod_rules = PodRules::new(&inputs, pods, &self.dead);
-        self.chosen.add_removed(&inputs, pods, &mut pod_rules, self.now);
-        let mut plan = inputs.plan();
-        pod_rules.add_to(&mut plan.rules);
-        self.removed = plan.rules.values().flat_map(|rules| &rules.removed_pods).map(|(.., pod)| *pod).collect();
-        self.avoided = pod_rules.avoided.remove(&IpFamily::V4).unwrap_or_default();
-        plan.rules.remove(&IpFamily::V4).and_then(|rules| rules.pod_failover).map(|all| all.ports).unwrap_or_default()
+    fn facts(&self) -> Facts {
+        let Decided { snapshot, step, report, .. } = self.node.decide();
+        let decision = RuleDecision {
+            snapshot,
+            interfaces: Arc::new(self.node.view.interfaces.clone()),
+            is_current: self.node.is_current,
+            last_contact: self.last_contact,
+            step: Arc::new(step),
+            report,
+            heard: self.heard.clone(),
+            lost: self.lost.clone(),
+            move_requests: BTreeMap::new(),
+        };
+        Facts {
+            decision: (!self.has_handed_over).then(|| Arc::new(decision)),
+            pods: self.node.site.endpoints.clone(),
+            proxy: ProxySettings { mode: self.node.proxy, masquerade_mark: self.masquerade_mark },
+            proxy_change: self.proxy_changed_at.map(|at| at.since(Timestamp::ZERO)),
+            boot_time: Duration::ZERO,
+        }
     }
 
-    /// Sends the ping that is due, and loads the rules as the speaker's loop does.
-    fn ping(&mut self) {
-        if self.dead.ping_at().is_none_or(|at| at > self.now) {
-            return;
+    fn input(&mut self, input: Input) {
+        self.machine.handle_input(input, self.now);
+        self.run_outputs();
+    }
+
+    fn run_outputs(&mut self) {
+        while let Some(output) = self.machine.poll_output() {
+            if let Some(answer) = self.run_output(output) {
+                self.machine.handle_input(answer, self.now);
+            }
         }
-        let before = self.dead.outages();
-        let to = self.dead.next_ping(self.now).unwrap();
-        self.pings.push((self.now, to));
-        if self.answering.contains(&to) {
-            self.dead.hear_reply(to, self.now);
+    }
+
+    fn run_output(&mut self, output: Output) -> Option<Input> {
+        match output {
+            Output::Load(plan) => return Some(self.load(plan)),
+            Output::Check => return Some(Input::Checked { received: 0, must_load: false }),
+            Output::Read(Sockets::Frames) => return Some(Input::Frames(take(&mut self.frames))),
+            Output::Read(Sockets::Pings) => return Some(Input::PingReplies(take(&mut self.ping_replies))),
+            Output::Read(Sockets::PathProbes) | Output::PathProbe(_) => panic!("no move was requested"),
+            Output::Probe { address, .. } => {
+                self.probes.push((self.now, address));
+                if self.answering.contains(&address) && !self.loses_answers {
+                    self.frames.push(answer_of(address));
+                }
+            }
+            Output::Ping(to) => {
+                self.pings.push((self.now, to));
+                self.ping_replies.extend(self.answering.get(&to));
+            }
+            Output::ForgetSlowPods => self.has_new_death = true,
+            Output::StandBy => self.loaded.pod_failover = None,
+            Output::RemoveTables => self.loaded = Rules::default(),
         }
-        if self.dead.outages() != before {
-            self.ports();
+        None
+    }
+
+    fn load(&mut self, plan: RulePlan) -> Input {
+        self.loads += 1;
+        self.now = self.now + self.load_takes;
+        self.loaded = plan.rules.get(&IpFamily::V4).cloned().unwrap_or_default();
+        let mut accepted = Accepted::all_of(&plan);
+        if self.refuses_pods_table {
+            self.loaded.pod_failover = None;
+            accepted.pods.clear();
+            accepted.errors = Some("pods".to_owned());
         }
+        Input::Loaded(plan, accepted)
+    }
+
+    /// Runs the timers of the next [`TICK`]. A hello and the answers to probes arrive at its end.
+    fn tick(&mut self) {
+        let end = self.now + TICK;
+        while let Some(at) = self.machine.poll_timeout().filter(|at| *at < end) {
+            self.now = self.now.max(at);
+            self.machine.handle_timeout(self.now);
+            self.run_outputs();
+        }
+        self.now = self.now.max(end);
+
+        let mut frames = take(&mut self.frames);
+        if self.hellos_arrive {
+            frames.push(Frame { interface: "eth0".into(), sender: None });
+        }
+        self.input(Input::Frames(frames));
+    }
+
+    fn loaded_ports(&self) -> &[FailoverPort] {
+        self.loaded.pod_failover.as_ref().map_or(&[], |all| &all.ports)
+    }
+
+    fn avoided(&self) -> BTreeMap<NodeName, Outage> {
+        self.machine.status().avoided
+    }
+
+    /// Decides, and returns the ports of the rules.
+    fn ports(&mut self) -> Vec<FailoverPort> {
+        self.input(Input::Facts(self.facts()));
+        self.loaded_ports().to_vec()
     }
 
     /// Lets time pass, and returns the outage of node 2 in the rules.
     fn after(&mut self, millis: u64) -> Option<Outage> {
         self.ports();
-        for _ in 0..millis / 50 {
-            if self.dead.probe_at().is_some_and(|at| at <= self.now) {
-                for (interface, address, _) in self.dead.next_probes(self.now) {
-                    self.probes.push((self.now, address));
-                    if self.answering.contains(&address) {
-                        self.dead.hear(&interface, Some((address, MacAddr([2; 6]))), self.now);
-                    }
-                }
-            }
-            if self.hellos_arrive {
-                self.dead.hear(&"eth0".into(), None, self.now);
-            }
-            for _ in 0..10 {
-                self.ping();
-                self.now = self.now + Duration::from_millis(5);
-            }
+        let end = self.now + Duration::from_millis(millis);
+        while self.now < end {
+            self.tick();
         }
-        let dead = self.ports().into_iter().flat_map(|port| port.dead);
-        dead.filter(|(target, _)| *target == pod(2, 8080)).map(|(_, outage)| outage).next()
+        let mut dead = self.loaded_ports().iter().flat_map(|port| &port.dead);
+        dead.find(|(target, _)| *target == pod(2, 8080)).map(|(_, outage)| *outage)
     }
 }
 
@@ -152,11 +237,12 @@ fn a_dead_node_is_avoided_at_once_and_its_connections_end_after_ten_seconds() {
     let mut failure = Failure::new(3);
     let (living, dead) = (vec![pod(0, 8080), pod(1, 8080)], vec![(pod(2, 8080), Short)]);
     assert_eq!(failure.ports(), [FailoverPort { vip: vip(0), port: HTTP, has_moved: false, living, dead }]);
-    assert_eq!([failure.dead.take_new_death(), failure.dead.take_new_death()], [true, false]);
+    assert!(take(&mut failure.has_new_death));
     assert_eq!(
         [failure.after(10_900), failure.after(200), failure.after(600_000)],
         [Some(Short), Some(Long), Some(Long)]
     );
+    assert!(!failure.has_new_death);
 
     failure.answering.insert(node_address(2));
     assert_eq!(failure.after(1100), None);
@@ -182,12 +268,12 @@ fn after_a_long_outage_new_connections_wait_for_the_pods_of_the_node() {
     for (name, outage, change, seconds) in rows {
         let mut failure = Failure::new(3);
         failure.after(outage);
-        failure.dead.hear(&"eth0".into(), Some((node_address(2), MacAddr([2; 6]))), failure.now);
+        failure.input(Input::Frames(vec![answer_of(node_address(2))]));
         failure.answering.insert(node_address(2));
         change(&mut failure);
         for second in 0..70 {
             let ports = failure.ports();
-            assert_eq!(failure.avoided.get(&node_name(2)), (second < seconds).then_some(&Over), "{name}, {second} s");
+            assert_eq!(failure.avoided().get(&node_name(2)), (second < seconds).then_some(&Over), "{name}, {second} s");
             assert_eq!(ports.len(), usize::from(second < seconds), "{name}, {second} s");
             assert!(ports.iter().all(|one| one.dead.is_empty() && !one.living.contains(&pod(2, 8080))), "{name}");
             failure.after(1000);
@@ -202,8 +288,10 @@ fn a_node_that_has_returned_is_better_than_a_dead_one() {
     failure.lose(1, "eth0", 1, true);
     failure.after(15_000);
     failure.answering.insert(node_address(1));
-    assert_eq!(failure.after(2000), Some(Long));
+    assert_eq!(failure.after(2000), Some(Short));
     assert_eq!(failure.ports()[0].living, [pod(1, 8080)]);
+    // Without a living pod there was no table, so the dead pod was not observed before.
+    assert_eq!(failure.after(10_000), Some(Long));
 }
 
 #[test]
@@ -221,7 +309,7 @@ fn a_stale_speaker_does_not_override_a_kube_proxy_that_knows_more() {
     let at = |seconds: u64| Timestamp::from_millis(seconds * 1000);
     for (name, dies_at, changed_at, expected) in rows {
         let mut failure = Failure::new(3);
-        let lost = std::mem::take(&mut failure.lost);
+        let lost = take(&mut failure.lost);
         (failure.last_contact, failure.proxy_changed_at) = (Some(at(100)), changed_at.map(at));
         let is_avoided = [119, 121, 1000].map(|now| {
             if now > dies_at {
@@ -268,7 +356,8 @@ fn no_udp_flow_stays_with_a_pod_that_the_speaker_has_chosen_after_its_removal() 
         failure.after(1000);
         steps.iter().for_each(|step| step(&mut failure));
         failure.ports();
-        assert_eq!(failure.removed, removed.iter().map(|node| pod(*node, 8080)).collect::<Vec<_>>(), "{name}");
+        let found: Vec<_> = failure.loaded.removed_pods.iter().map(|(.., pod)| *pod).collect();
+        assert_eq!(found, removed.iter().map(|node| pod(*node, 8080)).collect::<Vec<_>>(), "{name}");
     }
 }
 
@@ -300,7 +389,7 @@ fn only_unbroken_silence_counts() {
     assert_eq!(failure.after(500), Some(Short), "this speaker was stalled");
 
     failure.lost.clear();
-    assert_eq!((failure.after(0), failure.dead.probe_at()), (None, None), "the hellos are back");
+    assert_eq!((failure.after(0), failure.machine.dead_nodes.probe_at()), (None, None), "the hellos are back");
 }
 
 #[test]
@@ -311,12 +400,13 @@ fn a_node_whose_kernel_answers_keeps_its_connections_until_it_stops() {
         failure.answering.insert(node_address(2));
         assert_eq!([failure.after(0), failure.after(60_000)], [None; 2], "{name}");
         failure.answering.clear();
-        assert_eq!([failure.after(2000), failure.after(2100), failure.after(9000)], [None, Some(Short), Some(Long)]);
+        // The pod is observed for 10 s after its node counts as dead.
+        assert_eq!([failure.after(2000), failure.after(2100), failure.after(10_000)], [None, Some(Short), Some(Long)]);
     }
 
     let mut failure = Failure::new(3);
     failure.answering.insert(node_address(2));
-    assert_eq!((failure.after(302_000), failure.dead.probe_at()), (None, None), "the probes end");
+    assert_eq!((failure.after(302_000), failure.machine.dead_nodes.probe_at()), (None, None), "the probes end");
 }
 
 #[test]
@@ -341,9 +431,15 @@ fn the_choice_outlasts_the_endpoints_by_two_seconds() {
     failure.after(20_000);
     failure.put_slices("default", "s0", vec![web([0, 1])]);
     assert_eq!(failure.after(1950), None);
-    assert_eq!((failure.ports().len(), failure.dead.update_at()), (1, Some(Timestamp::from_millis(22_000))));
+    assert_eq!(
+        (failure.ports().len(), failure.machine.dead_nodes.update_at()),
+        (1, Some(Timestamp::from_millis(22_000)))
+    );
     failure.after(50);
-    assert_eq!((failure.ports(), failure.dead.probe_at(), failure.dead.update_at()), (Vec::new(), None, None));
+    assert_eq!(
+        (failure.ports(), failure.machine.dead_nodes.probe_at(), failure.machine.dead_nodes.update_at()),
+        (Vec::new(), None, None)
+    );
 }
 
 #[test]
@@ -355,7 +451,7 @@ fn only_the_resets_go_on_while_a_slice_lists_the_pod_as_not_ready() {
     failure.put_slices("default", "s0", vec![slice]);
     failure.probes.clear();
     assert_eq!(failure.after(600_000), Some(Long));
-    assert!(failure.ports()[0].living.is_empty() && failure.avoided.is_empty(), "kube-proxy chooses");
+    assert!(failure.ports()[0].living.is_empty() && failure.avoided().is_empty(), "kube-proxy chooses");
     assert!(failure.probes.len() <= 600 / 8 + 1, "{} probes", failure.probes.len());
 
     failure.answering.insert(node_address(2));

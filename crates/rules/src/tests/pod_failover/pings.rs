@@ -1,4 +1,6 @@
 //! Node 0 hears no hellos, and the other nodes answer pings at first.
+//!
+//! In the rules, a pod on a silent node is `Unconfirmed` for 5 s and then `Short`. It is never `Long`.
 
 use ironlb_model::Outage::Unconfirmed;
 
@@ -24,7 +26,7 @@ impl Failure {
 
     fn avoided_after(&mut self, millis: u64) -> Vec<String> {
         self.after(millis);
-        self.avoided.keys().map(ToString::to_string).collect()
+        self.avoided().keys().map(ToString::to_string).collect()
     }
 
     fn most_pings_in_a_second(&self) -> usize {
@@ -45,7 +47,7 @@ fn a_silent_node_is_avoided_within_a_second_and_its_connections_never_end() {
     failure.silence(&[2]);
     assert_eq!(
         [failure.after(250), failure.after(400), failure.after(100_000)],
-        [None, Some(Unconfirmed), Some(Unconfirmed)]
+        [None, Some(Unconfirmed), Some(Short)]
     );
     assert_eq!(failure.ports()[0].living, [0, 1, 3, 4].map(|node| pod(node, 8080)));
     assert_eq!(failure.probes, []);
@@ -78,11 +80,11 @@ fn an_edge_node_is_ready_for_a_worker_that_dies_with_the_owner() {
 fn a_node_that_has_never_answered_is_not_covered() {
     let mut failure = covered(3);
     edit_node(&mut failure.node.site, 2, |node| node.addresses = vec![ip("192.0.2.2")]);
-    assert_eq!((failure.after(60_000), failure.dead.uncovered()), (None, [node_name(2)].into()));
+    assert_eq!((failure.after(60_000), failure.machine.status().uncovered), (None, [node_name(2)].into()));
     assert!(failure.pings.iter().filter(|(_, to)| *to == ip("192.0.2.2")).count() < 35);
 
     failure.answering.insert(ip("192.0.2.2"));
-    assert_eq!((failure.after(3000), failure.dead.uncovered()), (None, [].into()));
+    assert_eq!((failure.after(3000), failure.machine.status().uncovered), (None, [].into()));
     failure.answering.remove(&ip("192.0.2.2"));
     assert_eq!(failure.after(650), Some(Unconfirmed));
 }
@@ -92,16 +94,19 @@ fn an_outage_ends_after_two_minutes_in_which_the_node_is_known_to_be_ready() {
     type Row = (&'static str, fn(&mut Failure), Option<Outage>);
     let rows: [Row; 3] = [
         ("a filter", |_| {}, None),
-        ("the API server dies too", |failure| failure.node.is_current = false, Some(Unconfirmed)),
-        ("NotReady", |failure| edit_node(&mut failure.node.site, 2, |node| node.ready = false), Some(Unconfirmed)),
+        ("the API server dies too", |failure| failure.node.is_current = false, Some(Short)),
+        ("NotReady", |failure| edit_node(&mut failure.node.site, 2, |node| node.ready = false), Some(Short)),
     ];
     for (name, change, expected) in rows {
         let mut failure = covered(3);
         failure.silence(&[2]);
         failure.after(1000);
         change(&mut failure);
-        assert_eq!([failure.after(118_000), failure.after(3000)], [Some(Unconfirmed), expected], "{name}");
-        assert_eq!((failure.after(600_000), failure.dead.uncovered().is_empty()), (expected, expected.is_some()));
+        assert_eq!([failure.after(118_000), failure.after(3000)], [Some(Short), expected], "{name}");
+        assert_eq!(
+            (failure.after(600_000), failure.machine.status().uncovered.is_empty()),
+            (expected, expected.is_some())
+        );
     }
 }
 
@@ -149,7 +154,7 @@ fn a_rebooted_node_is_avoided_until_its_pods_change_or_another_node_dies() {
         failure.after(650);
         failure.after(15_000);
         failure.answering.insert(node_address(2));
-        assert_eq!((failure.after(20_000), failure.avoided.get(&node_name(2))), (None, Some(&Over)));
+        assert_eq!((failure.after(20_000), failure.avoided().get(&node_name(2))), (None, Some(&Over)));
         failure
     };
     assert_eq!(rebooted().avoided_after(41_000), names(&[]));
@@ -165,13 +170,13 @@ fn a_rebooted_node_is_avoided_until_its_pods_change_or_another_node_dies() {
 
 #[test]
 fn a_stale_speaker_gives_way_to_kube_proxy() {
-    for (changed_after, expected) in [(0, Some(Unconfirmed)), (5, None)] {
+    for (changed_after, expected) in [(0, Some(Short)), (5, None)] {
         let mut failure = covered(3);
         (failure.node.is_current, failure.last_contact) = (false, Some(failure.now));
         failure.proxy_changed_at = Some(failure.now + Duration::from_secs(changed_after));
         failure.silence(&[2]);
         assert_eq!([failure.after(1000), failure.after(30_000)], [Some(Unconfirmed), expected]);
-        assert_eq!(failure.dead.ping_at().is_some(), expected.is_some());
+        assert_eq!(failure.machine.dead_nodes.ping_at().is_some(), expected.is_some());
     }
 }
 
@@ -189,7 +194,7 @@ fn a_rate_limit_causes_few_false_deaths_and_has_room_for_other_pings() {
         if credit >= 1000 && failure.pings.iter().any(|(_, to)| *to == node_address(2)) {
             credit -= 1000;
         }
-        false_deaths += usize::from(failure.dead.take_new_death());
+        false_deaths += usize::from(take(&mut failure.has_new_death));
         without_room += usize::from(credit < 1000);
     }
     assert!(
@@ -202,7 +207,7 @@ fn a_rate_limit_causes_few_false_deaths_and_has_room_for_other_pings() {
 fn a_stall_causes_no_false_death() {
     let mut failure = covered(3);
     failure.now = failure.now + Duration::from_mins(1);
-    assert_eq!((failure.after(1000), failure.dead.take_new_death()), (None, false));
+    assert_eq!((failure.after(1000), take(&mut failure.has_new_death)), (None, false));
 }
 
 #[test]
@@ -226,10 +231,10 @@ fn no_ping_is_sent_without_need() {
         let mut failure = covered(60);
         failure.put_slices("default", "s0", vec![web(0..3)]);
         failure.ports();
-        assert!(failure.dead.ping_at().is_some());
+        assert!(failure.machine.dead_nodes.ping_at().is_some());
         change(&mut failure);
         failure.after(5000);
-        assert_eq!((failure.pings, failure.dead.ping_at()), (Vec::new(), None), "{name}");
+        assert_eq!((failure.pings, failure.machine.dead_nodes.ping_at()), (Vec::new(), None), "{name}");
     }
 }
 

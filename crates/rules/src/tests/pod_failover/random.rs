@@ -1,10 +1,8 @@
-//! Random deaths, reboots, stalls and stale snapshots. The rules change only when the speaker's loop would load them.
+//! Random deaths, reboots, stalls and stale snapshots.
 
 use proptest::prelude::*;
 
 use super::*;
-
-const TICK: Duration = Duration::from_millis(50);
 
 /// The nodes that can fail. Nodes 0 and 1 stay healthy.
 const NODES: std::ops::Range<u32> = 2..5;
@@ -42,7 +40,7 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// A fault of the loop around [`DeadNodes`].
+/// A fault of the loop around the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Bug {
     None,
@@ -54,8 +52,6 @@ enum Bug {
 struct Run {
     failure: Failure,
     bug: Bug,
-    /// The loaded rules.
-    ports: Vec<FailoverPort>,
     pods: BTreeMap<u32, bool>,
     /// When each node last died or booted.
     changed_at: BTreeMap<u32, Timestamp>,
@@ -75,10 +71,10 @@ impl Run {
         failure.lost.clear();
         failure.heard = [("eth0".into(), (1..NODES.end).map(node_name).collect())].into();
         failure.answering = (0..NODES.end).map(node_address).collect();
+        failure.loses_answers = bug == Bug::LosesAnswers;
         Self {
             failure,
             bug,
-            ports: Vec::new(),
             pods: (0..NODES.end).map(|node| (node, true)).collect(),
             changed_at: NODES.map(|node| (node, Timestamp::ZERO)).collect(),
             answered: BTreeSet::new(),
@@ -139,45 +135,25 @@ impl Run {
         }
         self.failure.last_contact = self.last_contact.filter(|_| self.bug != Bug::HidesStaleness);
         self.failure.proxy_changed_at = self.is_metric_readable.then_some(self.proxy_changed_at);
-        self.ports = self.failure.ports();
+        self.failure.ports();
     }
 
-    fn tick(&mut self) {
-        let Failure { ref mut dead, ref answering, now, .. } = self.failure;
-        let before = dead.outages();
-        let mut must_load = self.bug != Bug::HasNoTimer && dead.update_at().is_some_and(|at| at <= now);
-        if dead.probe_at().is_some_and(|at| at <= now) {
-            for (interface, address, _) in dead.next_probes(now) {
-                must_load |= dead.outages() != before;
-                if answering.contains(&address) {
-                    self.answered.extend(NODES.filter(|node| node_address(*node) == address));
-                    if self.bug != Bug::LosesAnswers {
-                        must_load |= dead.hear(&interface, Some((address, MacAddr([2; 6]))), now);
-                    }
-                }
-            }
-        }
-        dead.hear(&"eth0".into(), None, now);
-        if must_load {
-            self.ports = self.failure.ports();
-        }
-    }
-
-    fn check(&self) -> Result<(), TestCaseError> {
-        let now = self.failure.now;
+    /// `now` is the time up to which the timers have run.
+    fn check(&self, now: Timestamp) -> Result<(), TestCaseError> {
+        let (ports, avoided) = (self.failure.loaded_ports(), self.failure.avoided());
         let is_overruled = self.last_contact.is_some_and(|at| {
             now.since(at) > Duration::from_secs(20) && self.proxy_changed_at.since(at) > Duration::from_secs(2)
         });
-        prop_assert!(!is_overruled || !self.is_metric_readable || self.ports.is_empty(), "kube-proxy knows more");
+        prop_assert!(!is_overruled || !self.is_metric_readable || ports.is_empty(), "kube-proxy knows more");
 
         for node in NODES {
             let unchanged_for = now.since(self.changed_at[&node]);
             let observed_for = unchanged_for.min(now.since(self.awake_since));
-            let is_reset = self.ports.iter().any(|one| one.dead.contains(&(pod(node, 8080), Long)));
+            let is_reset = ports.iter().any(|one| one.dead.contains(&(pod(node, 8080), Long)));
             if self.is_up(node) {
                 let must_be_heard = self.answered.contains(&node) || observed_for > ANSWER_IS_HEARD;
                 prop_assert!(!is_reset || !must_be_heard, "node {node} answers, and gets resets at {now}");
-                let is_avoided = self.failure.avoided.contains_key(&node_name(node));
+                let is_avoided = avoided.contains_key(&node_name(node));
                 let is_late = observed_for > ANSWER_IS_HEARD + Duration::from_mins(1);
                 prop_assert!(!is_avoided || !is_late, "node {node} answers, and is still avoided at {now}");
             }
@@ -188,9 +164,18 @@ impl Run {
     fn run_for(&mut self, millis: u64) -> Result<(), TestCaseError> {
         let end = self.failure.now + Duration::from_millis(millis);
         while self.failure.now < end {
-            self.tick();
-            self.check()?;
-            self.failure.now = self.failure.now + TICK;
+            let now = self.failure.now;
+            if self.bug == Bug::HasNoTimer {
+                self.failure.now = now + TICK;
+            } else {
+                self.failure.tick();
+            }
+            for (_, probed) in take(&mut self.failure.probes) {
+                if self.failure.answering.contains(&probed) {
+                    self.answered.extend(NODES.filter(|node| node_address(*node) == probed));
+                }
+            }
+            self.check(now)?;
         }
         Ok(())
     }
@@ -211,9 +196,12 @@ fn run(history: Vec<(Event, u64)>, bug: Bug) -> Result<(), TestCaseError> {
 
     NODES.for_each(|node| run.apply(Event::Boots(node)));
     run.run_for(75_000)?;
-    prop_assert_eq!(&run.ports, &[], "an outage has no end");
+    prop_assert_eq!(run.failure.loaded_ports(), &[], "an outage has no end");
     run.run_for(300_000)?;
-    prop_assert_eq!((run.failure.dead.probe_at(), run.failure.dead.update_at()), (None, None));
+    prop_assert_eq!(
+        (run.failure.machine.dead_nodes.probe_at(), run.failure.machine.dead_nodes.update_at()),
+        (None, None)
+    );
     Ok(())
 }
 

@@ -1,0 +1,94 @@
+//! The order of loads, reads and probes.
+
+use super::*;
+
+#[test]
+fn a_slow_load_does_not_shorten_the_time_in_which_a_pod_can_reply() {
+    let mut failure = Failure::new(3);
+    failure.refuses_pods_table = true;
+    failure.after(20_000);
+
+    (failure.refuses_pods_table, failure.load_takes) = (false, Duration::from_secs(3));
+    failure.input(Input::Checked { received: 0, must_load: true });
+    failure.load_takes = Duration::ZERO;
+    assert_eq!([failure.after(9900), failure.after(200)], [Some(Short), Some(Long)]);
+}
+
+#[test]
+fn a_refused_table_is_reported_and_avoids_no_node() {
+    let mut failure = Failure::new(3);
+    failure.refuses_pods_table = true;
+    failure.after(1000);
+    let Status { is_pending, missing, avoided, .. } = failure.machine.status();
+    assert_eq!(
+        (is_pending, missing, avoided),
+        (false, Some(MissingRules::KernelRefused("pods".to_owned())), [].into())
+    );
+}
+
+#[test]
+fn a_hand_over_ends_pod_failover_at_once_and_the_other_tables_after_15_seconds() {
+    for (takes_over_again, vips_at_the_end) in [(false, 0), (true, 1)] {
+        let mut failure = Failure::new(3);
+        assert_eq!(failure.after(1000), Some(Short));
+        failure.has_handed_over = true;
+        assert_eq!((failure.after(0), failure.avoided()), (None, [].into()));
+        failure.after(14_900);
+        assert_eq!((failure.loaded.vips.len(), failure.machine.needs(Sockets::Frames)), (1, false));
+
+        failure.has_handed_over = !takes_over_again;
+        failure.after(200);
+        assert_eq!(
+            (failure.loaded.vips.len(), failure.machine.status().is_pending),
+            (vips_at_the_end, !takes_over_again)
+        );
+    }
+}
+
+#[test]
+fn a_speaker_that_has_never_decided_does_not_stand_by() {
+    let mut machine = machine(ConnectionDraining::Auto);
+    machine.handle_input(Input::Facts(Facts::default()), Timestamp::ZERO);
+    assert_eq!(machine.poll_output(), None);
+}
+
+#[test]
+fn a_new_pod_needs_a_load_only_during_a_failover() {
+    for (is_failing_over, loads) in [(false, 1), (true, 2)] {
+        let mut failure = Failure::new(4);
+        if !is_failing_over {
+            failure.lost.clear();
+        }
+        failure.proxy_changed_at = Some(Timestamp::from_millis(5000));
+        failure.ports();
+        failure.put_slices("default", "s0", vec![web(0..4)]);
+        failure.input(Input::Facts(Facts { boot_time: Duration::from_micros(1), ..failure.facts() }));
+        assert_eq!(failure.loads, loads);
+    }
+}
+
+#[test]
+fn a_round_of_probes_follows_the_load_that_a_waiting_answer_causes() {
+    let mut failure = Failure { node: Node0::bgp(3), machine: machine(ConnectionDraining::Auto), ..Failure::new(3) };
+    (failure.heard, failure.masquerade_mark) = (BTreeMap::new(), None);
+    failure.answering.insert(node_address(2));
+    failure.after(3000);
+    assert_eq!(failure.loaded.hops.as_ref().unwrap()[0].1.next, Some(node_address(2)));
+
+    failure.frames.push(answer_of(node_address(1)));
+    failure.load_takes = Duration::from_secs(2);
+    failure.probes.clear();
+    failure.tick();
+    assert_eq!(failure.loaded.hops.as_ref().unwrap()[0].1.next, Some(node_address(1)));
+    assert_eq!(failure.probes, [(Timestamp::from_millis(5000), node_address(1))]);
+}
+
+#[test]
+fn a_node_counts_as_receiving_for_30_seconds_after_a_forwarded_packet() {
+    let mut machine = machine(ConnectionDraining::Auto);
+    let receiving = [(0, 0), (2, 7), (31, 7), (32, 7)].map(|(second, received)| {
+        machine.handle_input(Input::Checked { received, must_load: false }, ironlb_sim::seconds(second));
+        machine.status().is_receiving
+    });
+    assert_eq!(receiving, [false, true, true, false]);
+}
