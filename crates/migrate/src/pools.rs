@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ironlb_model::{Labels, Operator, Selector, Service};
+use ironlb_model::{IssueReason, Labels, Operator, Prefix, Selector, Service};
 use serde_json::{Value, json};
 
 use crate::field::Field;
@@ -84,16 +84,21 @@ impl<'a> Pool<'a> {
     }
 }
 
-/// An item of `addresses` without blanks. Reports an error if an Eip would not accept it.
+/// An item of `addresses` without blanks and host bits. Reports an error if an Eip would not accept it.
 fn read_range(item: &Field<'_>) -> Option<String> {
     let text: String = item.text()?.split_whitespace().collect();
     let eip = ironlb_api::Eip::new("", ironlb_api::EipSpec { address: text.clone(), ..Default::default() });
     let (_, issues) = ironlb_translate::eip(&eip);
-    if let Some(issue) = issues.first() {
+    if let Some(issue) = issues.iter().find(|issue| issue.reason == IssueReason::InvalidField) {
         item.error(&issue.message);
         return None;
     }
-    Some(text)
+
+    // MetalLB ignores host bits too, but an Eip would warn about them.
+    match text.parse::<Prefix>() {
+        Ok(prefix) if prefix != prefix.trunc() => Some(prefix.trunc().to_string()),
+        _ => Some(text),
+    }
 }
 
 /// The pools to which this advertisement applies.

@@ -76,6 +76,13 @@ fn assert_notes(name: &str, converted: &Converted, level: Level, wanted: &[&str]
 }
 
 #[test]
+fn a_cidr_with_host_bits_becomes_its_network() {
+    let converted = of_lines(&["IPAddressPool p {addresses: [192.0.2.10/24, 'fd00::1/120']}"]);
+    assert_notes("host bits", &converted, Level::Loss, &[]);
+    assert_eq!(spec(&converted, "Eip", "p")["address"], "192.0.2.0/24,fd00::/120");
+}
+
+#[test]
 fn advertisements_become_fields_of_the_eip() {
     let table: &[(&str, &[&str], &str, &[&str])] = &[
         ("Layer 2", &["L2Advertisement l null"], "protocol: layer2", &[]),
