@@ -75,7 +75,99 @@ spec:
                 type: boolean
               bgp:
                 description: Settings for the BGP routes to the addresses.
+                not:
+                  anyOf:
+                  - required:
+                    - aggregationLength
+                  - required:
+                    - aggregationLengthV6
+                  - required:
+                    - asPathPrepend
+                  - required:
+                    - communities
+                  - required:
+                    - largeCommunities
+                  - required:
+                    - localPref
+                  - required:
+                    - med
+                  - required:
+                    - peers
+                  required:
+                  - advertisements
                 properties:
+                  advertisements:
+                    description: |-
+                      Up to 16 kinds of routes, each with its own peers, prefix lengths and attributes. Every entry applies. If
+                      several entries give a peer the same prefix, the route has the communities of all, and each other attribute from
+                      the first entry that sets it. With this list, the only other fields allowed in `bgp` are `enabled` and
+                      `weighted`. Default: one entry, made of the fields of the same names in `bgp`.
+                    items:
+                      description: One kind of route to the addresses, and the peers that get it.
+                      properties:
+                        aggregationLength:
+                          description: "The prefix length of the IPv4 routes. With a shorter prefix, one route covers several addresses. Default: 32."
+                          format: int64
+                          maximum: 32.0
+                          minimum: 1.0
+                          type: integer
+                        aggregationLengthV6:
+                          description: "The prefix length of the IPv6 routes. With a shorter prefix, one route covers several addresses. Default: 128."
+                          format: int64
+                          maximum: 128.0
+                          minimum: 1.0
+                          type: integer
+                        asPathPrepend:
+                          description: |-
+                            How many extra times the local AS number is prepended to the AS path for external (eBGP) peers. Routers prefer
+                            the shorter path. Default: 0.
+                          format: int64
+                          maximum: 32.0
+                          minimum: 0.0
+                          type: integer
+                        communities:
+                          description: |-
+                            The communities (RFC 1997) of the routes, such as `65000:1` or a well-known name like `no-export`. Default:
+                            none.
+                          items:
+                            pattern: >-
+                              ^(no-export|no-advertise|no-export-subconfed|no-peer|graceful-shutdown|blackhole|accept-own|llgr-stale|no-llgr|((6553[0-5]|655[0-2]\d|65[0-4]\d\d|6[0-4]\d{3}|[1-5]?\d{1,4}):?\b){2})$
+                            type: string
+                          maxItems: 128
+                          type: array
+                        largeCommunities:
+                          description: "The large communities (RFC 8092) of the routes, such as `64496:1:2`. Default: none."
+                          items:
+                            pattern: >-
+                              ^((429496729[0-5]|42949672[0-8]\d|4294967[01]\d\d|429496[0-6]\d{3}|42949[0-5]\d{4}|4294[0-8]\d{5}|429[0-3]\d{6}|42[0-8]\d{7}|4[01]\d{8}|[1-3]?\d{1,9}):?\b){3}$
+                            type: string
+                          maxItems: 128
+                          type: array
+                        localPref:
+                          description: |-
+                            The local preference of the routes. Routers prefer the higher value. It is sent only to internal (iBGP) peers.
+                            Default: 100.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                        med:
+                          description: "The multi-exit discriminator (MED) of the routes. Routers prefer the lower value. Default: not sent."
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                        peers:
+                          description: "The names of the BgpPeers that get the routes. An empty list means none. Default: all."
+                          items:
+                            pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
+                            type: string
+                          maxItems: 10000
+                          type: array
+                      type: object
+                    maxItems: 16
+                    minItems: 1
+                    type: array
                   aggregationLength:
                     description: "The prefix length of the IPv4 routes. With a shorter prefix, one route covers several addresses. Default: 32."
                     format: int64
@@ -135,7 +227,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   peers:
-                    description: "The names of the BgpPeers that get the routes. Default: all."
+                    description: "The names of the BgpPeers that get the routes. An empty list means none. Default: all."
                     items:
                       pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
                       type: string
@@ -709,7 +801,99 @@ spec:
                 type: boolean
               bgp:
                 description: Settings for the BGP routes to the addresses.
+                not:
+                  anyOf:
+                  - required:
+                    - aggregationLength
+                  - required:
+                    - aggregationLengthV6
+                  - required:
+                    - asPathPrepend
+                  - required:
+                    - communities
+                  - required:
+                    - largeCommunities
+                  - required:
+                    - localPref
+                  - required:
+                    - med
+                  - required:
+                    - peers
+                  required:
+                  - advertisements
                 properties:
+                  advertisements:
+                    description: |-
+                      Up to 16 kinds of routes, each with its own peers, prefix lengths and attributes. Every entry applies. If
+                      several entries give a peer the same prefix, the route has the communities of all, and each other attribute from
+                      the first entry that sets it. With this list, the only other fields allowed in `bgp` are `enabled` and
+                      `weighted`. Default: one entry, made of the fields of the same names in `bgp`.
+                    items:
+                      description: One kind of route to the addresses, and the peers that get it.
+                      properties:
+                        aggregationLength:
+                          description: "The prefix length of the IPv4 routes. With a shorter prefix, one route covers several addresses. Default: 32."
+                          format: int64
+                          maximum: 32.0
+                          minimum: 1.0
+                          type: integer
+                        aggregationLengthV6:
+                          description: "The prefix length of the IPv6 routes. With a shorter prefix, one route covers several addresses. Default: 128."
+                          format: int64
+                          maximum: 128.0
+                          minimum: 1.0
+                          type: integer
+                        asPathPrepend:
+                          description: |-
+                            How many extra times the local AS number is prepended to the AS path for external (eBGP) peers. Routers prefer
+                            the shorter path. Default: 0.
+                          format: int64
+                          maximum: 32.0
+                          minimum: 0.0
+                          type: integer
+                        communities:
+                          description: |-
+                            The communities (RFC 1997) of the routes, such as `65000:1` or a well-known name like `no-export`. Default:
+                            none.
+                          items:
+                            pattern: >-
+                              ^(no-export|no-advertise|no-export-subconfed|no-peer|graceful-shutdown|blackhole|accept-own|llgr-stale|no-llgr|((6553[0-5]|655[0-2]\d|65[0-4]\d\d|6[0-4]\d{3}|[1-5]?\d{1,4}):?\b){2})$
+                            type: string
+                          maxItems: 128
+                          type: array
+                        largeCommunities:
+                          description: "The large communities (RFC 8092) of the routes, such as `64496:1:2`. Default: none."
+                          items:
+                            pattern: >-
+                              ^((429496729[0-5]|42949672[0-8]\d|4294967[01]\d\d|429496[0-6]\d{3}|42949[0-5]\d{4}|4294[0-8]\d{5}|429[0-3]\d{6}|42[0-8]\d{7}|4[01]\d{8}|[1-3]?\d{1,9}):?\b){3}$
+                            type: string
+                          maxItems: 128
+                          type: array
+                        localPref:
+                          description: |-
+                            The local preference of the routes. Routers prefer the higher value. It is sent only to internal (iBGP) peers.
+                            Default: 100.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                        med:
+                          description: "The multi-exit discriminator (MED) of the routes. Routers prefer the lower value. Default: not sent."
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                        peers:
+                          description: "The names of the BgpPeers that get the routes. An empty list means none. Default: all."
+                          items:
+                            pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
+                            type: string
+                          maxItems: 10000
+                          type: array
+                      type: object
+                    maxItems: 16
+                    minItems: 1
+                    type: array
                   aggregationLength:
                     description: "The prefix length of the IPv4 routes. With a shorter prefix, one route covers several addresses. Default: 32."
                     format: int64
@@ -769,7 +953,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   peers:
-                    description: "The names of the BgpPeers that get the routes. Default: all."
+                    description: "The names of the BgpPeers that get the routes. An empty list means none. Default: all."
                     items:
                       pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
                       type: string

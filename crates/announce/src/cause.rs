@@ -190,7 +190,7 @@ impl fmt::Display for WithholdCause {
             Self::NoBgpPeer { eip } => write!(
                 f,
                 "no BgpPeer allowed by Eip {eip} selects this node; check spec.nodeSelector of the BgpPeers and \
-                 spec.bgp.peers of the Eip"
+                 the peers in spec.bgp of the Eip"
             ),
             Self::NoSession { peers } => {
                 write!(f, "no session is established with {}; see kubectl describe bgppeer", peers.join(", "))

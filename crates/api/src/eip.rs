@@ -12,7 +12,10 @@ use crate::limits;
 use crate::rules::MAX_ADDRESS_CHARACTERS;
 
 /// This many communities of both kinds fill half of an UPDATE of 4,096 bytes.
-const MAX_COMMUNITIES: usize = 128;
+pub const MAX_COMMUNITIES: usize = 128;
+
+/// Chosen: an aggregate and host routes for each of eight groups of routers.
+pub const MAX_ADVERTISEMENTS: usize = 16;
 
 /// Chosen: one entry for each Service of the largest tested cluster.
 const MAX_ENTRIES: usize = 10_000;
@@ -171,11 +174,31 @@ pub struct EipLayer2 {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("not" = limits::both_forms_of_advertisements()))]
 pub struct EipBgp {
     /// If true, the nodes advertise the addresses by BGP, even with protocol `layer2` or `vip`. If false with protocol
     /// `bgp`, ironlb only allocates the addresses, and other software must announce them. Default: true with protocol
     /// `bgp`, otherwise false.
     pub enabled: Option<bool>,
+    /// The short form of `advertisements` with one entry.
+    #[serde(flatten)]
+    pub short_form: EipAdvertisement,
+    /// Up to 16 kinds of routes, each with its own peers, prefix lengths and attributes. Every entry applies. If
+    /// several entries give a peer the same prefix, the route has the communities of all, and each other attribute from
+    /// the first entry that sets it. With this list, the only other fields allowed in `bgp` are `enabled` and
+    /// `weighted`. Default: one entry, made of the fields of the same names in `bgp`.
+    #[schemars(length(min = 1, max = MAX_ADVERTISEMENTS))]
+    pub advertisements: Option<Vec<EipAdvertisement>>,
+    /// If true, the routes of Services with `externalTrafficPolicy: Local` carry the node's number of endpoints in a
+    /// link bandwidth community, so that routers can weight the nodes. Default: false.
+    pub weighted: Option<bool>,
+}
+
+/// One kind of route to the addresses, and the peers that get it.
+#[skip_serializing_none]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EipAdvertisement {
     /// The prefix length of the IPv4 routes. With a shorter prefix, one route covers several addresses. Default: 32.
     #[schemars(range(min = 1, max = 32))]
     pub aggregation_length: Option<i64>,
@@ -200,12 +223,9 @@ pub struct EipBgp {
     /// the shorter path. Default: 0.
     #[schemars(range(min = 0, max = 32))]
     pub as_path_prepend: Option<i64>,
-    /// The names of the BgpPeers that get the routes. Default: all.
+    /// The names of the BgpPeers that get the routes. An empty list means none. Default: all.
     #[schemars(length(max = MAX_ENTRIES), inner(pattern(limits::DNS_SUBDOMAIN)))]
     pub peers: Option<Vec<String>>,
-    /// If true, the routes of Services with `externalTrafficPolicy: Local` carry the node's number of endpoints in a
-    /// link bandwidth community, so that routers can weight the nodes. Default: false.
-    pub weighted: Option<bool>,
 }
 
 /// The usage of the pool, in OpenELB's format, and its conditions.

@@ -37,7 +37,7 @@ pub use bgp_peer::{BgpPeer, BgpPeerSpec, BgpPeerStatus, NodePeerStatus};
 pub use crd::crds;
 pub use ironlb_model::well_known as names;
 
-pub use eip::{Eip, EipBgp, EipLayer2, EipSpec, EipStatus, Protocol, Quota, Reservation};
+pub use eip::{Eip, EipAdvertisement, EipBgp, EipLayer2, EipSpec, EipStatus, Protocol, Quota, Reservation};
 pub use speaker::{
     BlockedPath, OwnedVip, Speaker, SpeakerBfd, SpeakerBgp, SpeakerForwarding, SpeakerHellos, SpeakerInterface,
     SpeakerLayer2, SpeakerListener, SpeakerSession, SpeakerSessionFamily, SpeakerSpec, SpeakerStatus, UnusableGateway,

@@ -55,6 +55,16 @@ pub(crate) fn one_of_each_family() -> Value {
     json!([{"maxItems": 1}, {"allOf": [{"not": only_ipv4}, {"not": only_ipv6}]}])
 }
 
+/// Matches a `spec.bgp` that has both `advertisements` and a field of the short form.
+///
+/// None of these fields may get a default in the schema, because the API server adds defaults before it validates.
+pub(crate) fn both_forms_of_advertisements() -> Value {
+    let entry = schemars::schema_for!(crate::EipAdvertisement).to_value();
+    let fields = entry.get("properties").and_then(Value::as_object).into_iter().flatten();
+    let short_form: Vec<Value> = fields.map(|(name, _)| json!({"required": [name]})).collect();
+    json!({"required": ["advertisements"], "anyOf": short_form})
+}
+
 /// If this schema is a label selector, requires a known operator, and a value for `In` and `NotIn`.
 ///
 /// This limit cannot be an attribute, because kube's derive moves `properties` out of an `anyOf`.

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use ironlb_ipam::{Verdict, Vip};
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    Condition, ConditionStatus, Eip, EipName, InterfaceName, IpFamily, NodeName, Reason, Record, ServiceId, Severity,
-    ShortVec, Snapshot, SpeakerReport, WithheldVip, is_same_lan,
+    Condition, ConditionStatus, Eip, EipName, InterfaceName, IpFamily, NodeName, Reason, Record, RouteSettings,
+    ServiceId, Severity, ShortVec, Snapshot, SpeakerReport, WithheldVip, is_same_lan,
 };
 
 use crate::causes::{Causes, Found};
@@ -56,8 +56,8 @@ pub struct Announcers<'a> {
     current: Vec<&'a SpeakerReport>,
     /// The vips that any node advertises in BGP.
     advertised: BTreeSet<IpAddr>,
-    /// The Eips that are advertised only to certain BgpPeers, with these BgpPeers.
-    limited: BTreeMap<&'a EipName, &'a BTreeSet<String>>,
+    /// The Eips that are advertised only to certain BgpPeers.
+    limited: BTreeMap<&'a EipName, &'a RouteSettings>,
     /// Sorted by vip, then node.
     withheld: Vec<Withholding<'a>>,
     /// The Services that an announced vip does not serve.
@@ -99,12 +99,13 @@ fn found(status: ConditionStatus, reason: Reason, message: String) -> VipFinding
 impl<'a> Announcers<'a> {
     #[must_use]
     pub fn new(snapshot: &'a Snapshot) -> Self {
+        let limited = snapshot.eips.values().filter(|eip| eip.routes.limits_peers());
         let mut all = Self {
             answering: Vec::new(),
             off_subnet: BTreeSet::new(),
             current: Vec::new(),
             advertised: BTreeSet::new(),
-            limited: snapshot.eips.values().filter_map(|eip| Some((&eip.name, eip.routes.peers.as_ref()?))).collect(),
+            limited: limited.map(|eip| (&eip.name, &eip.routes)).collect(),
             withheld: Vec::new(),
             unserved: BTreeMap::new(),
             is_truncated: false,
@@ -226,7 +227,7 @@ impl<'a> Announcers<'a> {
         let limit = vip.eip.as_ref().and_then(|eip| self.limited.get(eip)).copied();
         let family = IpFamily::of(vip.address);
         let carrying = sessions.iter().filter(move |(_, families)| families.contains(&family));
-        carrying.map(|(peer, _)| peer.as_str()).filter(move |peer| limit.is_none_or(|limit| limit.contains(*peer)))
+        carrying.map(|(peer, _)| peer.as_str()).filter(move |peer| limit.is_none_or(|limit| limit.allows(peer)))
     }
 
     pub(crate) fn withheld(&self, vip: IpAddr) -> Vec<(NodeName, WithheldVip)> {

@@ -93,7 +93,7 @@ impl fmt::Display for Obstacle {
             ),
             Self::NoBgpPeer => f.write_str(
                 "it has no session with a BgpPeer that is allowed to receive this route; \
-                 see spec.nodeSelector of the BgpPeers and spec.bgp.peers of the Eip",
+                 see spec.nodeSelector of the BgpPeers and the peers in spec.bgp of the Eip",
             ),
             Self::NoSession(peers) => {
                 let sessions: Vec<String> = peers

@@ -354,7 +354,9 @@ fn convert_pools(
             pool.spec.error("another pool has the same name");
         }
         report_special_addresses(pool, &eip);
-        report_local_services(pool, &eip, services);
+        for peer in peers {
+            report_local_services(pool, &eip, &peer.name, services);
+        }
 
         earlier.push(eip);
         written.push(object);
@@ -369,38 +371,50 @@ fn report_overlap(pool: &Pool<'_>, other: &Eip) {
 
 /// Reports aggregates that exceed the pool, and single addresses, which may belong to a node.
 fn report_special_addresses(pool: &Pool<'_>, eip: &Eip) {
-    if let Some(prefix) = [IpFamily::V4, IpFamily::V6].into_iter().find_map(|family| eip.aggregate_beyond(family)) {
-        let text =
-            format!("the aggregate {prefix} has addresses outside the pool: ironlb advertises single addresses there");
-        pool.spec.get("addresses").report_loss(&text);
+    for advertisement in &eip.routes.advertisements {
+        for family in [IpFamily::V4, IpFamily::V6] {
+            let Some(prefix) = eip.aggregate_beyond(advertisement, family) else { continue };
+            pool.spec.get("addresses").report_loss(&format!(
+                "the aggregate {prefix} has addresses outside the pool: ironlb advertises single addresses there"
+            ));
+        }
     }
     if pool.addresses.iter().any(|range| range.ends_with("/128") || (range.ends_with("/32") && !range.contains(':'))) {
         pool.spec.report_info("if one of its single addresses is on a node, set allowNodeAddresses in the Eip");
     }
 }
 
-/// MetalLB also advertises the aggregate for a Service with the policy `Local`. Providers drop the host route that
-/// ironlb sends.
-fn report_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Service>]>) {
-    const TEXT: &str =
-        "for a Service with externalTrafficPolicy: Local, ironlb advertises a host route instead of the aggregate";
-    if eip.routes.aggregation_v4.is_none() && eip.routes.aggregation_v6.is_none() {
+/// For a `Local` Service, MetalLB can send a peer only the aggregate. ironlb sends a host route instead.
+fn report_local_services(pool: &Pool<'_>, eip: &Eip, peer: &str, services: Option<&[Arc<Service>]>) {
+    const FIX: &str = "check that the router accepts this route, and may pass it on";
+    let mut families = vec![IpFamily::V4, IpFamily::V6];
+    families.retain(|family| gets_only_aggregates(eip, peer, *family));
+    if families.is_empty() {
         return;
     }
+
+    let text = format!(
+        "for a Service with externalTrafficPolicy: Local, peer {peer} gets a host route instead of the aggregate, with \
+         only the aggregate's communities"
+    );
     let Some(services) = services else {
-        pool.spec.report_loss(&format!("{TEXT}: check that the routers accept it"));
+        pool.spec.report_loss(&format!("{text}: {FIX}"));
         return;
     };
 
-    let affected = services.iter().find(|service| {
-        service.traffic_policy == TrafficPolicy::Local && service.addresses().any(|vip| eip.aggregate(vip).is_some())
-    });
-    match affected {
-        Some(service) => {
-            pool.spec.report_loss(&format!("{TEXT} (this affects {}): check that the routers accept it", service.id))
+    for service in services.iter().filter(|service| service.traffic_policy == TrafficPolicy::Local) {
+        if service.addresses().any(|vip| eip.spans(vip) && families.contains(&IpFamily::of(vip))) {
+            pool.spec.report_loss(&format!("{text} (this affects {}): {FIX}", service.id));
+            return;
         }
-        None => pool.spec.report_info(TEXT),
     }
+    pool.spec.report_info(&text);
+}
+
+/// True if the peer gets routes in this family, but no advertisement gives it host routes.
+fn gets_only_aggregates(eip: &Eip, peer: &str, family: IpFamily) -> bool {
+    let mut for_peer = eip.routes.advertisements.iter().filter(|one| one.allows(peer));
+    eip.span.size_of(family) > 0 && eip.routes.allows(peer) && for_peer.all(|one| one.aggregation(family).is_some())
 }
 
 /// The addresses that Services of several namespaces hold.

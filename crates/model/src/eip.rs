@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Condition, EipName, InterfaceName, IpFamily, NamespaceName, Node, Pool, Prefix, ResourceVersion, RouteSettings,
-    Selector, Service, ServiceId, WallTime,
+    Advertisement, Condition, EipName, InterfaceName, IpFamily, NamespaceName, Node, Pool, Prefix, ResourceVersion,
+    RouteSettings, Selector, Service, ServiceId, WallTime,
 };
 
 /// `spec.protocol`: how the addresses of an Eip are announced.
@@ -299,29 +299,31 @@ impl Eip {
         self.span.contains(address)
     }
 
-    /// The aggregate route that covers this vip. `None` if the vip has its own route.
+    /// The aggregate of an advertisement that covers this vip. `None` if the advertisement gives the vip a host route.
     ///
     /// An aggregate that also covers addresses outside the Eip is never advertised: it would attract traffic for other
     /// hosts.
     #[must_use]
-    pub fn aggregate(&self, vip: IpAddr) -> Option<Prefix> {
-        self.configured_aggregate(vip).filter(|aggregate| self.span.covers(*aggregate))
+    pub fn aggregate(&self, advertisement: &Advertisement, vip: IpAddr) -> Option<Prefix> {
+        configured_aggregate(advertisement, vip).filter(|aggregate| self.span.covers(*aggregate))
     }
 
-    /// The first configured aggregate of a family that also covers addresses outside the Eip.
+    /// The aggregates of all advertisements that cover this vip.
+    pub fn aggregates(&self, vip: IpAddr) -> impl Iterator<Item = Prefix> {
+        self.routes.advertisements.iter().filter_map(move |advertisement| self.aggregate(advertisement, vip))
+    }
+
+    /// The first aggregate of an advertisement in this family that also covers addresses outside the Eip.
     #[must_use]
-    pub fn aggregate_beyond(&self, family: IpFamily) -> Option<Prefix> {
+    pub fn aggregate_beyond(&self, advertisement: &Advertisement, family: IpFamily) -> Option<Prefix> {
         let ranges = self.span.ranges().iter().filter(|range| range.family() == family);
         // Only the aggregates at the two ends of a range can cover other addresses.
         let ends = ranges.flat_map(|range| [range.first(), range.last()]);
-        ends.filter_map(|end| self.configured_aggregate(end)).find(|aggregate| !self.span.covers(*aggregate))
+        ends.filter_map(|end| configured_aggregate(advertisement, end)).find(|aggregate| !self.span.covers(*aggregate))
     }
+}
 
-    fn configured_aggregate(&self, vip: IpAddr) -> Option<Prefix> {
-        let length = match vip {
-            IpAddr::V4(_) => self.routes.aggregation_v4,
-            IpAddr::V6(_) => self.routes.aggregation_v6,
-        };
-        Prefix::new(vip, length?).ok().map(|prefix| prefix.trunc())
-    }
+fn configured_aggregate(advertisement: &Advertisement, vip: IpAddr) -> Option<Prefix> {
+    let length = advertisement.aggregation(IpFamily::of(vip))?;
+    Prefix::new(vip, length).ok().map(|prefix| prefix.trunc())
 }

@@ -77,8 +77,9 @@ pub use patch::{
     WriteOutcome,
 };
 pub use peering::{
-    AsPathSettings, Asn, BGP_PORT, BfdSettings, DefaultGateway, Distance, FamilySettings, GracefulRestart,
-    LocalBgpConfig, Neighbor, Password, PeerAs, Peering, PrivateAs, RouteSettings, RouterIdentity, SessionTimers,
+    Advertisement, AsPathSettings, Asn, BGP_PORT, BfdSettings, DefaultGateway, Distance, FamilySettings,
+    GracefulRestart, LocalBgpConfig, Neighbor, Password, PeerAs, Peering, PrivateAs, RouteSettings, RouterIdentity,
+    SessionTimers,
 };
 pub use policy::{
     Chain, Comparison, Disposition, MatchOption, Pattern, Policy, PrefixRange, RouteAction, RouteCondition, SetOption,

@@ -381,8 +381,45 @@ pub struct BfdSettings {
 }
 
 /// The routes of an Eip: `spec.bgp`.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteSettings {
+    /// `advertisements`, or the one entry of the short form. Without an entry, no peer gets a route.
+    pub advertisements: Vec<Advertisement>,
+    /// True if the object has no list. Only the field names in messages depend on this.
+    pub is_short_form: bool,
+    /// `weighted`.
+    pub weighted: bool,
+}
+
+impl Default for RouteSettings {
+    fn default() -> Self {
+        Self { advertisements: vec![Advertisement::default()], is_short_form: true, weighted: false }
+    }
+}
+
+impl RouteSettings {
+    /// True if the BgpPeer with this name may get a route.
+    #[must_use]
+    pub fn allows(&self, peer: &str) -> bool {
+        self.advertisements.iter().any(|advertisement| advertisement.allows(peer))
+    }
+
+    /// True if only BgpPeers that the Eip names may get a route.
+    #[must_use]
+    pub fn limits_peers(&self) -> bool {
+        self.advertisements.iter().all(|advertisement| advertisement.peers.is_some())
+    }
+
+    /// The path of an advertisement in the Eip, for messages.
+    #[must_use]
+    pub fn path(&self, index: usize) -> String {
+        if self.is_short_form { "spec.bgp".to_owned() } else { format!("spec.bgp.advertisements[{index}]") }
+    }
+}
+
+/// One kind of route to the vips of an Eip, and the peers that get it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Advertisement {
     /// `aggregationLength` below 32: one IPv4 route of this length replaces the routes of the vips in it.
     pub aggregation_v4: Option<u8>,
     /// `aggregationLengthV6` below 128.
@@ -396,14 +433,21 @@ pub struct RouteSettings {
     /// `largeCommunities` (RFC 8092).
     pub large_communities: BTreeSet<[u32; 3]>,
     /// `asPathPrepend`.
-    pub prepend: u8,
+    pub prepend: Option<u8>,
     /// `peers`. `None` means all.
     pub peers: Option<BTreeSet<String>>,
-    /// `weighted`.
-    pub weighted: bool,
 }
 
-impl RouteSettings {
+impl Advertisement {
+    /// The length of the aggregates in this family. `None` for host routes.
+    #[must_use]
+    pub fn aggregation(&self, family: IpFamily) -> Option<u8> {
+        match family {
+            IpFamily::V4 => self.aggregation_v4,
+            IpFamily::V6 => self.aggregation_v6,
+        }
+    }
+
     /// True if the BgpPeer with this name may get the routes.
     #[must_use]
     pub fn allows(&self, peer: &str) -> bool {

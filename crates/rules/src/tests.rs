@@ -304,7 +304,7 @@ fn only_a_node_with_kube_proxy_drops_untranslated_packets() {
 fn excluded_addresses_and_own_subnets_are_not_rejected_in_an_aggregate() {
     let mut node = Node0::bgp(2);
     let mut routed = eip("routed", "172.20.0.0/23");
-    (routed.announcement, routed.routes.aggregation_v4) = (Announcement::Bgp, Some(23));
+    (routed.announcement, routed.routes.advertisements[0].aggregation_v4) = (Announcement::Bgp, Some(23));
     routed.pool = Pool::new(routed.span.ranges(), &[AddressRange::single(ip("172.20.1.9"))]);
     node.site.eips.insert("routed".into(), Arc::new(routed));
     put_service(&mut node.site, service("s0", &[ip("172.20.1.1")]));

@@ -22,7 +22,7 @@ pub struct VipRoute {
     pub eip: Arc<Eip>,
     /// The Service that got the vip first.
     pub service: ServiceId,
-    /// True if a Service of the vip has the policy `Local`. Then the vip is never in an aggregate.
+    /// True if a Service of the vip has the policy `Local`. Then the vip always has a host route.
     pub is_local: bool,
     /// The number of pods on this node that can take a connection, if the Eip has weighted routes.
     pub weight: Option<u32>,

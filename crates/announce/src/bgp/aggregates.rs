@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{IpFamily, Neighbor, Prefix};
+use ironlb_model::{IpFamily, Neighbor, Prefix, is_subnet};
 
-use super::routes::prefix;
+use super::routes::destinations;
 use crate::BgpPlan;
 
 impl BgpPlan {
@@ -13,10 +13,16 @@ impl BgpPlan {
     /// these are its first and last address: ports that the vips do not serve are unused as well.
     #[must_use]
     pub fn aggregates(&self) -> BTreeMap<Prefix, [IpAddr; 2]> {
-        let all = self.vips.iter().map(|(vip, route)| prefix(*vip, route));
         let mut aggregates = BTreeMap::new();
-        for aggregate in all.filter(|aggregate| aggregate.prefix_len() < aggregate.max_prefix_len()) {
-            aggregates.entry(aggregate).or_insert_with(|| self.outermost_unused_addresses(aggregate));
+        for (vip, route) in &self.vips {
+            // Most vips add nothing, so they need no look at each session.
+            if route.eip.aggregates(*vip).all(|aggregate| aggregates.contains_key(&aggregate)) {
+                continue;
+            }
+            let advertised = self.sessions.keys().flat_map(|peer| destinations(*vip, route, peer));
+            for aggregate in advertised.map(|destination| destination.prefix).filter(is_subnet) {
+                aggregates.entry(aggregate).or_insert_with(|| self.outermost_unused_addresses(aggregate));
+            }
         }
         aggregates
     }

@@ -54,7 +54,8 @@ prop_compose! {
         ignores_label in any::<bool>(),
     ) -> Fabric {
         let mut snapshot = with_peers(&peers);
-        edit_eip(&mut snapshot, |eip| eip.routes.peers = allowed.map(|all| all.into_iter().map(peer_name).collect()));
+        let allowed = allowed.map(|all| all.into_iter().map(peer_name).collect());
+        edit_eip(&mut snapshot, |eip| eip.routes.advertisements[0].peers = allowed);
         for (n, (cordoned, excluded, unready, drained, network_unavailable, has_ipv6)) in (0..).zip(marks) {
             edit_node(&mut snapshot, n, |node| {
                 (node.cordoned, node.excluded, node.ready) = (cordoned, excluded, !unready);

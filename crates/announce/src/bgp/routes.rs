@@ -1,12 +1,14 @@
 //! The routes of this node for one session.
 
+use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use ironlb_model::{
-    Eip, GRACEFUL_SHUTDOWN, IpFamily, Neighbor, NextHop, Node, NodeName, Policy, Prefix, RouteAttributes, RouteKey,
-    RouteSettings, Routes,
+    Advertisement, Eip, GRACEFUL_SHUTDOWN, IpFamily, Neighbor, NextHop, Node, NodeName, Policy, Prefix,
+    RouteAttributes, RouteKey, Routes, ShortVec, is_subnet,
 };
 
 use super::advertised::VipRoute;
@@ -48,8 +50,50 @@ impl Lowering {
     }
 }
 
-/// What the attributes of a route follow from. The number is its weight.
-type AttributeKey = (*const Eip, Option<Lowering>, Option<u32>, NextHop);
+/// A prefix by which one peer reaches a vip.
+pub(super) struct Destination<'a> {
+    pub(super) prefix: Prefix,
+    vip: &'a VipRoute,
+    /// The indexes of the Eip's advertisements that give this prefix to the peer.
+    advertisements: ShortVec<usize>,
+}
+
+impl Destination<'_> {
+    /// Of the vips in an aggregate, the one with the lowest rank determines the paths. So the rollout of one Service
+    /// does not lower the route of all, and the pods of a `Local` Service do not limit the next hops of the others.
+    fn rank(&self) -> impl Ord + use<> {
+        let lowering = Lowering::of(self.vip, NextHop::Own);
+        (lowering.map(|lowering| (Reverse(lowering.local_pref), lowering.prepend)), self.vip.is_local)
+    }
+
+    /// A weight counts the pods of one vip on this node, so it fits neither an aggregate nor a path to another node.
+    fn weight(&self, next_hop: NextHop) -> Option<u32> {
+        if next_hop == NextHop::Own && !is_subnet(&self.prefix) { self.vip.weight } else { None }
+    }
+}
+
+/// The prefixes that a peer gets for a vip, each once.
+pub(super) fn destinations<'a>(address: IpAddr, vip: &'a VipRoute, peer: &str) -> ShortVec<Destination<'a>> {
+    let for_peer = vip.eip.routes.advertisements.iter().enumerate().filter(|(_, one)| one.allows(peer));
+    // Only some nodes can serve a `Local` vip, so a host route must steer its traffic.
+    let lacks_host_route = vip.is_local && for_peer.clone().all(|(_, one)| vip.eip.aggregate(one, address).is_some());
+
+    let mut found: ShortVec<Destination<'a>> = ShortVec::new();
+    for (index, advertisement) in for_peer {
+        let prefix = match vip.eip.aggregate(advertisement, address) {
+            Some(aggregate) if !lacks_host_route => aggregate,
+            _ => address.into(),
+        };
+        match found.iter_mut().find(|earlier| earlier.prefix == prefix) {
+            Some(earlier) => earlier.advertisements.push(index),
+            None => found.push(Destination { prefix, vip, advertisements: ShortVec::from_iter([index]) }),
+        }
+    }
+    found
+}
+
+/// What the attributes of a route follow from: the Eip, its advertisements, the lowering, the weight and the next hop.
+type AttributeKey = (*const Eip, ShortVec<usize>, Option<Lowering>, Option<u32>, NextHop);
 
 /// Makes the routes of one session.
 pub(super) struct Export<'a> {
@@ -89,26 +133,30 @@ impl<'a> Export<'a> {
     pub(super) fn build_attributes(
         &mut self,
         key: RouteKey,
-        vip: &VipRoute,
+        destination: &Destination<'_>,
         next_hop: NextHop,
-        weight: Option<u32>,
     ) -> Option<Arc<RouteAttributes>> {
-        let attributes = self.get_or_build_shared(vip, next_hop, weight);
+        let attributes = self.get_or_build_shared(destination, next_hop);
         let Some(policy) = self.policy else { return Some(attributes) };
 
         let mut changed = self.apply_policy(policy, key, &attributes)?;
         // An internal peer that ignores GRACEFUL_SHUTDOWN would otherwise keep sending new connections to this node.
-        if Lowering::of(vip, next_hop).is_some() {
+        if Lowering::of(destination.vip, next_hop).is_some() {
             changed.local_pref = changed.local_pref.min(attributes.local_pref);
         }
         Some(Arc::new(changed))
     }
 
     /// The attributes before the policy.
-    fn get_or_build_shared(&mut self, vip: &VipRoute, next_hop: NextHop, weight: Option<u32>) -> Arc<RouteAttributes> {
+    fn get_or_build_shared(&mut self, destination: &Destination<'_>, next_hop: NextHop) -> Arc<RouteAttributes> {
+        let Destination { vip, advertisements, .. } = destination;
         let lowering = Lowering::of(vip, next_hop);
-        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), lowering, weight, next_hop));
-        Arc::clone(shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, lowering, weight, next_hop))))
+        let weight = destination.weight(next_hop);
+        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), advertisements.clone(), lowering, weight, next_hop));
+        Arc::clone(
+            shared
+                .or_insert_with(|| Arc::new(attributes(merge(destination), self.session, lowering, weight, next_hop))),
+        )
     }
 
     /// `None` if the policy rejects the route.
@@ -139,8 +187,7 @@ impl<'a> Export<'a> {
 }
 
 impl BgpPlan {
-    /// The routes for the session with this BgpPeer. If two vips have one route (an aggregate), the smaller address
-    /// gives the attributes.
+    /// The routes for the session with this BgpPeer.
     ///
     /// The routes do not depend on what the session negotiates. So the first UPDATEs are correct at once. `bgp-proto`
     /// removes the paths that the peer does not accept. `local` is our address of the connection, if there is one.
@@ -159,53 +206,48 @@ impl BgpPlan {
         let node = nodes.get(own).map(Arc::as_ref);
         let mut export = Export::new(self, session, local, node);
 
-        for (vip, route) in self.vips.iter().filter(|(_, route)| route.eip.routes.allows(peer)) {
-            let family = IpFamily::of(*vip);
+        for (prefix, destination) in self.destinations_by_prefix(peer) {
+            let family = IpFamily::of(prefix.addr());
             let Some(settings) = session.families.get(&family) else { continue };
-            let prefix = prefix(*vip, route);
-
-            if has_next_hop(family, &session.peering, node) {
-                let key = RouteKey::own(prefix);
-                if let Some(attributes) = export.build_attributes(key, route, NextHop::Own, route.weight) {
-                    routes.entry(key).or_insert(attributes);
-                }
+            if !has_next_hop(family, &session.peering, node) {
+                continue;
             }
+
+            // A path to another node is advertised only beside a path to this node.
+            let key = RouteKey::own(prefix);
+            let Some(attributes) = export.build_attributes(key, &destination, NextHop::Own) else { continue };
+            routes.insert(key, attributes);
 
             // With ADD-PATH, the peer also gets paths to the nodes that have no session with it.
             if settings.add_path_send > 1 {
-                let others = route.others.intersection(&session.unselected).filter_map(|name| nodes.get(name));
+                let others =
+                    destination.vip.others.intersection(&session.unselected).filter_map(|name| nodes.get(name));
                 let next_hops = others.filter_map(|other| other.next_hop(family));
                 for next_hop in next_hops.take(usize::from(settings.add_path_send).saturating_sub(1)) {
                     let key = RouteKey { prefix, path_id: path_id(next_hop) };
-                    if let Some(attributes) = export.build_attributes(key, route, NextHop::Address(next_hop), None) {
+                    if let Some(attributes) = export.build_attributes(key, &destination, NextHop::Address(next_hop)) {
                         routes.entry(key).or_insert(attributes);
                     }
                 }
             }
         }
-
-        retain_prefixes_with_own_path(&mut routes);
         routes
     }
-}
 
-/// A path to another node is advertised only beside a path to this node.
-fn retain_prefixes_with_own_path(routes: &mut Routes) {
-    let mut last_own_prefix = None;
-    routes.retain(|key, _| {
-        // The path to this node comes first, because its path identifier is 0.
-        if key.path_id == 0 {
-            last_own_prefix = Some(key.prefix);
+    /// The prefixes that a peer gets, each with the vip that determines its paths.
+    fn destinations_by_prefix(&self, peer: &str) -> BTreeMap<Prefix, Destination<'_>> {
+        let mut chosen = BTreeMap::new();
+        for destination in self.vips.iter().flat_map(|(address, vip)| destinations(*address, vip, peer)) {
+            match chosen.entry(destination.prefix) {
+                Entry::Vacant(entry) => _ = entry.insert(destination),
+                Entry::Occupied(mut entry) => {
+                    if destination.rank() < entry.get().rank() {
+                        entry.insert(destination);
+                    }
+                }
+            }
         }
-        last_own_prefix == Some(key.prefix)
-    });
-}
-
-/// The aggregate of the vip, or else the vip alone. A vip that only some nodes can serve is never in an aggregate.
-pub(super) fn prefix(vip: IpAddr, route: &VipRoute) -> Prefix {
-    match route.eip.aggregate(vip) {
-        Some(aggregate) if !route.is_local => aggregate,
-        _ => vip.into(),
+        chosen
     }
 }
 
@@ -220,40 +262,57 @@ fn local_address(session: &SessionSpec, node: Option<&Node>) -> IpAddr {
     }
 }
 
+/// The attributes of all advertisements of a destination. The first advertisement that sets a number wins.
+fn merge(destination: &Destination<'_>) -> Advertisement {
+    let all = &destination.vip.eip.routes.advertisements;
+    let mut merged = Advertisement::default();
+    for next in destination.advertisements.iter().filter_map(|index| all.get(*index)) {
+        merged = Advertisement {
+            local_pref: merged.local_pref.or(next.local_pref),
+            med: merged.med.or(next.med),
+            prepend: merged.prepend.or(next.prepend),
+            communities: &merged.communities | &next.communities,
+            large_communities: &merged.large_communities | &next.large_communities,
+            aggregation_v4: None,
+            aggregation_v6: None,
+            peers: None,
+        };
+    }
+    merged
+}
+
 #[deny(unused_variables, reason = "a setting that reaches no route must not compile")]
 fn attributes(
-    eip: &Eip,
+    merged: Advertisement,
     session: &SessionSpec,
     lowering: Option<Lowering>,
     weight: Option<u32>,
     next_hop: NextHop,
 ) -> RouteAttributes {
-    let RouteSettings {
+    let Advertisement {
         local_pref,
         med,
-        communities,
+        mut communities,
         large_communities,
         prepend,
-        // These have already chosen the prefix, the session and `weight`.
+        // These have already chosen the prefix and the session.
         aggregation_v4: _,
         aggregation_v6: _,
         peers: _,
-        weighted: _,
-    } = &eip.routes;
+    } = merged;
 
-    let mut communities = communities.clone();
     if lowering.is_some() {
         communities.insert(GRACEFUL_SHUTDOWN);
     }
     let extra_prepend = lowering.map_or(0, |lowering| lowering.prepend);
-    let prepend = if session.is_internal() { 0 } else { prepend.saturating_add(extra_prepend) };
+    let prepend = if session.is_internal() { 0 } else { prepend.unwrap_or(0).saturating_add(extra_prepend) };
 
     RouteAttributes {
-        local_pref: lowering.map(|lowering| lowering.local_pref).or(*local_pref),
-        med: *med,
+        local_pref: lowering.map(|lowering| lowering.local_pref).or(local_pref),
+        med,
         as_path: vec![session.local_asn; usize::from(prepend)],
         communities,
-        large_communities: large_communities.clone(),
+        large_communities,
         link_bandwidth: weight.map(|endpoints| u64::from(endpoints) * BANDWIDTH_OF_AN_ENDPOINT),
         // Only a policy adds them.
         ext_communities: BTreeSet::new(),

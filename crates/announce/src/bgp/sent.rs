@@ -8,7 +8,7 @@ use ironlb_model::{Eip, IpFamily, NextHop, Node, RouteKey};
 
 use super::advertised::VipRoute;
 use super::identity::has_next_hop;
-use super::routes::{Export, prefix};
+use super::routes::{Export, destinations};
 use crate::{BgpPlan, LocalView, WithholdCause};
 
 /// An established session that carries the routes of this node in one family.
@@ -49,7 +49,7 @@ impl BgpPlan {
         (sent, unsent)
     }
 
-    /// Fails if the policy rejects the route in all of these sessions.
+    /// Fails if the policy rejects every prefix of the vip in all of these sessions.
     fn check_policy(
         &self,
         vip: IpAddr,
@@ -59,10 +59,12 @@ impl BgpPlan {
         if self.policy.is_none() {
             return Ok(());
         }
-        let key = RouteKey::own(prefix(vip, route));
         for session in sessions.iter_mut() {
-            if session.export.build_attributes(key, route, NextHop::Own, route.weight).is_some() {
-                return Ok(());
+            for destination in destinations(vip, route, session.peer) {
+                let key = RouteKey::own(destination.prefix);
+                if session.export.build_attributes(key, &destination, NextHop::Own).is_some() {
+                    return Ok(());
+                }
             }
         }
         Err(WithholdCause::RejectedByPolicy { peers: sessions.iter().map(|session| session.peer.to_owned()).collect() })

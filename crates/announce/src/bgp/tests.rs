@@ -17,6 +17,7 @@ use crate::site::{
 };
 use crate::{Announcements, Established, ProxyAnswer, step};
 
+mod advertisements;
 mod boot;
 mod racks;
 mod rollout;
@@ -140,7 +141,11 @@ fn selector_endpoints_and_peers_decide_which_nodes_advertise() {
             },
             [4].into(),
         ),
-        ("another peer chosen", |s| edit_eip(s, |eip| eip.routes.peers = Some(["spine".to_owned()].into())), [].into()),
+        (
+            "another peer chosen",
+            |s| edit_eip(s, |eip| eip.routes.advertisements[0].peers = Some(["spine".to_owned()].into())),
+            [].into(),
+        ),
         (
             "no AS number",
             |s| _ = s.bgp_confs.insert("default".into(), conf(LocalBgpConfig { asn: None, ..local_config() })),
@@ -166,7 +171,7 @@ fn each_withheld_vip_has_a_reason() {
         ("NoEndpoints", |s| put_endpoints(s, "s0", &[])),
         ("BgpNotConfigured", |s| s.bgp_confs.clear()),
         ("NoBgpPeer", |s| s.bgp_peers.clear()),
-        ("NoBgpPeer", |s| edit_eip(s, |eip| eip.routes.peers = Some(BTreeSet::new()))),
+        ("NoBgpPeer", |s| edit_eip(s, |eip| eip.routes.advertisements[0].peers = Some(BTreeSet::new()))),
         ("NodeNotSelected", |s| edit_eip(s, |eip| eip.node_selector = Some(Selector::never()))),
         ("NoLocalEndpoint", |s| {
             edit_service(s, "s0", |service| service.traffic_policy = TrafficPolicy::Local);
@@ -232,7 +237,9 @@ fn better_node_counts_only_with_the_same_router() {
     ] {
         let (mut snapshot, edge_family) = (bgp_site(2, 1), edge.1);
         snapshot.bgp_peers.clear();
-        edit_eip(&mut snapshot, |eip| eip.routes.peers = allowed.map(|peer| [peer.to_owned()].into()));
+        edit_eip(&mut snapshot, |eip| {
+            eip.routes.advertisements[0].peers = allowed.map(|peer| [peer.to_owned()].into())
+        });
         for (n, (name, (neighbor, family))) in (0..).zip([("edge", edge), ("core", core)]) {
             edit_node(&mut snapshot, n, |node| node.labels = [("role", name)].into());
             let peering = Peering {
@@ -415,10 +422,10 @@ fn prefixes(snapshot: &Snapshot) -> Vec<String> {
 fn vip_has_a_host_route_or_is_in_an_aggregate() {
     let mut snapshot = bgp_site(3, 2);
     assert_eq!(prefixes(&snapshot), ["10.0.0.0/32", "10.0.0.1/32"]);
-    edit_eip(&mut snapshot, |eip| eip.routes.aggregation_v4 = Some(24));
+    edit_eip(&mut snapshot, |eip| eip.routes.advertisements[0].aggregation_v4 = Some(24));
     assert_eq!(prefixes(&snapshot), ["10.0.0.0/24"]);
     edit_service(&mut snapshot, "s1", |service| service.traffic_policy = TrafficPolicy::Local);
-    assert_eq!(prefixes(&snapshot), ["10.0.0.0/24", "10.0.0.1/32"], "a vip with policy Local is never in an aggregate");
+    assert_eq!(prefixes(&snapshot), ["10.0.0.0/24", "10.0.0.1/32"], "a vip with policy Local needs a host route");
 }
 
 #[test]
@@ -430,7 +437,7 @@ fn aggregate_with_addresses_outside_the_eip_is_not_advertised() {
             let range = AddressRange::new(ip(first), ip(last)).unwrap();
             eip.span = Pool::new(&[range], &[]);
             eip.pool = Pool::new(&[range], &[AddressRange::single(ip(excluded))]);
-            eip.routes.aggregation_v4 = Some(29);
+            eip.routes.advertisements[0].aggregation_v4 = Some(29);
         });
         prefixes(&snapshot)
     };
@@ -455,10 +462,10 @@ fn an_aggregate_without_a_discard_route_is_reported_while_it_is_advertised() {
         (decided.report.bgp.looping, decided.bgp.aggregates())
     };
     assert_eq!(looping(&snapshot), (BTreeSet::new(), BTreeMap::new()), "host routes");
-    edit_eip(&mut snapshot, |eip| eip.routes.aggregation_v4 = Some(24));
+    edit_eip(&mut snapshot, |eip| eip.routes.advertisements[0].aggregation_v4 = Some(24));
     // The vips are 10.0.0.0 and 10.0.0.1.
     assert_eq!(looping(&snapshot), ([of].into(), [(of, [ip("10.0.0.2"), ip("10.0.0.255")])].into()));
-    edit_eip(&mut snapshot, |eip| eip.routes.aggregation_v4 = Some(31));
+    edit_eip(&mut snapshot, |eip| eip.routes.advertisements[0].aggregation_v4 = Some(31));
     let full: Prefix = "10.0.0.0/31".parse().unwrap();
     assert_eq!(looping(&snapshot), (BTreeSet::new(), [(full, [ip("10.0.0.0"), ip("10.0.0.1")])].into()), "full");
 }
@@ -467,10 +474,10 @@ fn an_aggregate_without_a_discard_route_is_reported_while_it_is_advertised() {
 fn a_route_has_the_attributes_of_its_eip_and_an_internal_peer_receives_no_prepended_numbers() {
     let mut snapshot = bgp_site(3, 1);
     let change = |eip: &mut Eip| {
-        eip.routes.med = Some(7);
-        eip.routes.communities = [1].into();
-        eip.routes.large_communities = [[1, 2, 3]].into();
-        eip.routes.prepend = 2;
+        eip.routes.advertisements[0].med = Some(7);
+        eip.routes.advertisements[0].communities = [1].into();
+        eip.routes.advertisements[0].large_communities = [[1, 2, 3]].into();
+        eip.routes.advertisements[0].prepend = Some(2);
     };
     edit_eip(&mut snapshot, change);
     let external = routes_for_leaf(&snapshot).remove(0).1;
@@ -479,7 +486,7 @@ fn a_route_has_the_attributes_of_its_eip_and_an_internal_peer_receives_no_prepen
     assert_eq!((external.communities.len(), external.large_communities.len()), (1, 1));
     put_peer(&mut snapshot, "leaf1", peering("192.0.2.254", 65000));
     assert_eq!(routes_for_leaf(&snapshot).remove(0).1.as_path, []);
-    edit_eip(&mut snapshot, |eip| eip.routes.local_pref = Some(50));
+    edit_eip(&mut snapshot, |eip| eip.routes.advertisements[0].local_pref = Some(50));
     assert_eq!(routes_for_leaf(&snapshot).remove(0).1.local_pref, Some(50));
 }
 

@@ -558,7 +558,11 @@ fn reason_of_one_node_is_not_the_cause_while_another_node_could_announce() {
                 |site| report(site, "n1").bgp.established = [("leaf".to_owned(), [IpFamily::V6].into())].into(),
                 lack,
             ),
-            ("Eip for another peer", |site| the_eip(site).routes.peers = Some(["other".to_owned()].into()), lack),
+            (
+                "Eip for another peer",
+                |site| the_eip(site).routes.advertisements[0].peers = Some(["other".to_owned()].into()),
+                lack,
+            ),
             ("expired report", |site| report(site, "n1").ready = false, lack),
         ];
         for (name, change, reason) in rows {

@@ -10,7 +10,7 @@ use ironlb_model::{
 };
 
 use super::capacity::{Capacity, Usage};
-use super::ready::{accepted, readiness};
+use super::ready::{accepted, check_peers, readiness};
 use crate::condition::{add_problem, condition, ready};
 use crate::obstacle::{node_obstacle, preferred_nodes};
 use crate::text::{MAX_NAMED, counted, joined, named};
@@ -56,6 +56,7 @@ pub(super) fn conditions(
         (Reason::GatewayUnusable, unusable_gateway(snapshot, eip)),
         (Reason::FieldIgnored, empty_preference(snapshot, eip)),
         (Reason::FieldIgnored, wide_aggregates(eip)),
+        (Reason::FieldIgnored, advertisements_without_peer(snapshot, eip)),
         (Reason::FieldIgnored, ineffective_weights(&facts.unweighted)),
         (Reason::ServedAsLayer2, served_as_layer2(eip)),
         (Reason::StatusTruncated, facts.truncation.clone()),
@@ -155,17 +156,37 @@ fn wide_aggregates(eip: &Eip) -> Option<String> {
         return None;
     }
 
-    let fields = [(IpFamily::V4, "spec.bgp.aggregationLength"), (IpFamily::V6, "spec.bgp.aggregationLengthV6")];
     let mut wide = Vec::new();
-    for (family, field) in fields {
-        let Some(aggregate) = eip.aggregate_beyond(family) else { continue };
-        wide.push(format!(
-            "{field}: {aggregate} is not advertised, because it has addresses that are not in spec.address. \
-             Its addresses are advertised individually. Use a longer prefix, \
-             or add all of {aggregate} to spec.address"
-        ));
+    for (index, advertisement) in eip.routes.advertisements.iter().enumerate() {
+        for (family, field) in [(IpFamily::V4, "aggregationLength"), (IpFamily::V6, "aggregationLengthV6")] {
+            let Some(aggregate) = eip.aggregate_beyond(advertisement, family) else { continue };
+            wide.push(format!(
+                "{}.{field}: {aggregate} is not advertised, because it has addresses that are not in spec.address. \
+                 Its addresses are advertised individually. Use a longer prefix, \
+                 or add all of {aggregate} to spec.address",
+                eip.routes.path(index)
+            ));
+        }
     }
     (!wide.is_empty()).then(|| wide.join("; "))
+}
+
+/// The condition `Ready` only shows whether any advertisement has a peer.
+fn advertisements_without_peer(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
+    if !eip.in_bgp() || check_peers(snapshot, eip).is_err() {
+        return None;
+    }
+
+    let mut unused = Vec::new();
+    for (index, advertisement) in eip.routes.advertisements.iter().enumerate() {
+        if !snapshot.bgp_peers.values().any(|peer| peer.peering.is_some() && advertisement.allows(&peer.name)) {
+            unused.push(format!(
+                "{}.peers names no valid BgpPeer, so no router gets these routes: name one, or remove the entry",
+                eip.routes.path(index)
+            ));
+        }
+    }
+    (!unused.is_empty()).then(|| unused.join("; "))
 }
 
 /// Whether the Eip has a free address of each family. `pool` has the addresses that the Eip can allocate.
@@ -234,7 +255,8 @@ pub(super) fn looping_message(eip: &Eip, looping: &BTreeMap<Prefix, BTreeSet<&No
         return None;
     }
 
-    let of_eip = looping.iter().filter(|(aggregate, _)| eip.aggregate(aggregate.network()) == Some(**aggregate));
+    let of_eip =
+        looping.iter().filter(|(aggregate, _)| eip.aggregates(aggregate.network()).any(|own| own == **aggregate));
     let nodes: BTreeSet<&NodeName> = of_eip.clone().flat_map(|(_, nodes)| nodes.iter().copied()).collect();
     if nodes.is_empty() {
         return None;

@@ -95,14 +95,19 @@ pub(crate) fn check_peers(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if !eip.in_bgp() || peers.any(|peer| eip.routes.allows(&peer.name)) {
         return Ok(());
     }
-    let message = if eip.routes.peers.is_some() {
-        "spec.bgp.peers names no valid BgpPeer"
-    } else if eip.in_layer2() {
+    if eip.routes.limits_peers() {
+        return Err((Reason::NoBgpPeer, format!("{} names no valid BgpPeer", peers_field(eip))));
+    }
+    let message = if eip.in_layer2() {
         "spec.bgp.enabled is set, but no BgpPeer receives its routes; create one"
     } else {
         "its protocol is bgp, but no BgpPeer receives its routes; create one, or set spec.protocol: layer2"
     };
     Err((Reason::NoBgpPeer, message.to_owned()))
+}
+
+fn peers_field(eip: &Eip) -> &'static str {
+    if eip.routes.is_short_form { "spec.bgp.peers" } else { "spec.bgp.advertisements" }
 }
 
 /// Fails if the Eip uses BGP, and the objects give none of its nodes a session for its routes.
@@ -119,7 +124,8 @@ fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if !snapshot.nodes.is_empty() {
         peerings.retain(|peering| snapshot.nodes.values().any(|node| peering.selects(node) && eip.selects(node)));
     }
-    let no_peer = if eip.routes.peers.is_some() { "no BgpPeer in spec.bgp.peers" } else { "no BgpPeer" };
+    let no_peer =
+        if eip.routes.limits_peers() { format!("no BgpPeer in {}", peers_field(eip)) } else { "no BgpPeer".to_owned() };
     if peerings.is_empty() {
         return Err((
             Reason::NoBgpPeer,

@@ -240,7 +240,8 @@ reasons! {
             "bgp.md";
         NoBgpPeer: Error, "No node has a BgpPeer for these routes.",
             "For addresses on the LAN of the nodes, set `spec.protocol: layer2` in the Eip, because the default is \
-             `bgp`. For BGP, create a BgpPeer, and check its `spec.nodeSelector` and the Eip's `spec.bgp.peers`.",
+             `bgp`. For BGP, create a BgpPeer, and check its `spec.nodeSelector` and the peers in the Eip's \
+             `spec.bgp`.",
             "bgp.md";
         DuplicateNeighbor: Error, "Two BgpPeers have the same neighbor on one node.",
             "Delete one of them, or change their `spec.nodeSelector` to select different nodes.";

@@ -276,7 +276,8 @@ fn aggregate_with_addresses_outside_the_eip_is_reported() {
     let message = |addresses: &str, protocol| {
         let pool = eip("a", addresses).with(|eip| {
             eip.announcement = protocol;
-            (eip.routes.aggregation_v4, eip.routes.aggregation_v6) = (Some(27), Some(64));
+            (eip.routes.advertisements[0].aggregation_v4, eip.routes.advertisements[0].aggregation_v6) =
+                (Some(27), Some(64));
         });
         let now = snapshot(&[pool], &[]);
         let all = project_eips(&now, &Overlay::default());
@@ -295,7 +296,7 @@ fn nodes_without_a_discard_route_are_reported_on_the_eip() {
     let bgp = |name: &str, addresses: &str| {
         eip(name, addresses).with(|eip| {
             eip.announcement = Announcement::Bgp;
-            eip.routes.aggregation_v4 = Some(24);
+            eip.routes.advertisements[0].aggregation_v4 = Some(24);
         })
     };
     let mut now = snapshot(&[bgp("a", "192.0.2.0/24"), bgp("b", "198.51.100.0/24")], &[]);

@@ -252,7 +252,7 @@ fn an_eip_that_lists_its_peers_blames_only_these() {
     let message = |site: &Snapshot, address: &str| {
         let mut pool = eip("a", address);
         pool.announcement = ironlb_model::Announcement::Bgp;
-        pool.routes.peers = Some(["leaf".to_owned()].into());
+        pool.routes.advertisements[0].peers = Some(["leaf".to_owned()].into());
         let site = Snapshot { eips: [("a".into(), pool.into())].into(), ..site.clone() };
         let all = ironlb_diagnose::project_eips(&site, &Default::default()).remove(0).conditions;
         all.into_iter().find(|one| one.kind == "Ready").unwrap().message
@@ -264,6 +264,29 @@ fn an_eip_that_lists_its_peers_blames_only_these() {
     let leaf = Arc::make_mut(site.bgp_peers.get_mut("leaf").unwrap());
     leaf.peering.as_mut().unwrap().node_selector = Some(ironlb_model::Selector::never());
     assert!(message(&site, "10.0.0.1").starts_with("no BgpPeer in spec.bgp.peers selects"));
+}
+
+#[test]
+fn a_condition_names_the_advertisement_with_the_problem() {
+    for (peers, length, kind, wanted) in [
+        (["leaf", "leaf"], 24, "FieldIgnored", None),
+        (["leaf", "typo"], 24, "FieldIgnored", Some("spec.bgp.advertisements[1].peers")),
+        (["leaf", "leaf"], 23, "FieldIgnored", Some("spec.bgp.advertisements[1].aggregationLength:")),
+        (["typo", "typo"], 24, "Ready", Some("spec.bgp.advertisements")),
+    ] {
+        let mut pool = eip("a", "198.51.100.0/24");
+        pool.announcement = ironlb_model::Announcement::Bgp;
+        let entry =
+            |peer: &str| ironlb_model::Advertisement { peers: Some([peer.to_owned()].into()), ..Default::default() };
+        pool.routes.is_short_form = false;
+        pool.routes.advertisements = peers.map(entry).into();
+        pool.routes.advertisements[1].aggregation_v4 = Some(length);
+        let site = Snapshot { eips: [("a".into(), pool.into())].into(), ..site(&[("n1", Ok(()))]) };
+
+        let all = ironlb_diagnose::project_eips(&site, &Default::default()).remove(0).conditions;
+        let field = all.iter().find(|one| one.kind == kind).and_then(|one| one.message.split(' ').next());
+        assert_eq!(field, wanted, "{all:?}");
+    }
 }
 
 #[test]

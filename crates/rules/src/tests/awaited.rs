@@ -54,7 +54,7 @@ fn only_a_selected_service_with_an_address_of_an_eip_is_awaited() {
 fn an_aggregate_rejects_nothing_for_an_awaited_address() {
     let mut node = Node0::bgp(2);
     let mut routed = eip("routed", "198.51.100.0/24");
-    (routed.announcement, routed.routes.aggregation_v4) = (Announcement::Bgp, Some(24));
+    (routed.announcement, routed.routes.advertisements[0].aggregation_v4) = (Announcement::Bgp, Some(24));
     node.site.eips.insert("routed".into(), Arc::new(routed));
     put_service(&mut node.site, service("s0", &[ip("198.51.100.1")]));
     add_foreign(&mut node, ip("198.51.100.2"));

@@ -22,8 +22,8 @@ fn everything(nodes: u32, services: u32, number: u32) -> Snapshot {
     let mut all = site::site(nodes, services);
     site::edit_eip(&mut all, |eip| {
         eip.node_selector = Some(Selector::labels([("zone".to_owned(), "a".to_owned())].into()));
-        eip.routes.communities = BTreeSet::from([number]);
-        eip.routes.large_communities = BTreeSet::from([[number, 0, u32::MAX]]);
+        eip.routes.advertisements[0].communities = BTreeSet::from([number]);
+        eip.routes.advertisements[0].large_communities = BTreeSet::from([[number, 0, u32::MAX]]);
     });
     if nodes > 0 {
         site::edit_node(&mut all, 0, |node| node.drain = Some(DrainCause::Shutdown));

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use ironlb_api as api;
-use ironlb_model::RouteSettings;
+use ironlb_api::eip::{MAX_ADVERTISEMENTS, MAX_COMMUNITIES};
+use ironlb_model::{Advertisement, RouteSettings};
 
 use crate::problems::Problems;
 use crate::quote::quoted;
@@ -24,12 +25,73 @@ const WELL_KNOWN: [(&str, u32); 9] = [
 /// How often our AS number may be prepended. Chosen: many routers refuse paths with more than 50 to 100 numbers.
 const MAX_PREPEND: u8 = 32;
 
-/// Reads `spec.bgp`. A value that cannot be read is left out, and an issue reports it.
+/// Reads `spec.bgp`. No mistake gives routes to more peers.
 pub(crate) fn routes(given: Option<&api::EipBgp>, problems: &mut Problems) -> RouteSettings {
+    let Some(given) = given else { return RouteSettings::default() };
+    // `eip` reads `enabled` together with the protocol.
+    let api::EipBgp { short_form, advertisements, weighted, enabled: _ } = given;
+    let mut routes = RouteSettings {
+        advertisements: Vec::new(),
+        is_short_form: advertisements.is_none(),
+        weighted: weighted.unwrap_or(false),
+    };
+
+    for (index, entry) in entries(short_form, advertisements.as_deref(), problems).iter().enumerate() {
+        let path = routes.path(index);
+        routes.advertisements.push(read_advertisement(&path, entry, problems));
+        if let Some(limit) = exceeded_limit(&routes.advertisements) {
+            let message = format!(
+                "an Eip can have at most {limit}: remove some, or split the Eip; until this is corrected, ironlb \
+                 ignores this advertisement and all later ones"
+            );
+            problems.report_invalid(&path, message);
+            routes.advertisements.pop();
+            break;
+        }
+    }
+    routes
+}
+
+/// The entries of the form that the Eip uses. Empty if it is unclear which peers the user wants.
+fn entries<'a>(
+    short_form: &'a api::EipAdvertisement,
+    list: Option<&'a [api::EipAdvertisement]>,
+    problems: &mut Problems,
+) -> &'a [api::EipAdvertisement] {
+    let Some(list) = list else { return std::slice::from_ref(short_form) };
+    let mistake = if list.is_empty() {
+        "the list is empty: add an entry"
+    } else if *short_form != api::EipAdvertisement::default() {
+        "only enabled and weighted are allowed beside this list: move the other fields of spec.bgp into its entries"
+    } else {
+        return list;
+    };
+    problems
+        .report_invalid("spec.bgp.advertisements", format!("{mistake}; until this is corrected, no peer gets a route"));
+    &[]
+}
+
+/// The limits on communities apply to all entries together, because one route can have the communities of all.
+fn exceeded_limit(advertisements: &[Advertisement]) -> Option<String> {
+    let communities: BTreeSet<_> = advertisements.iter().flat_map(|one| &one.communities).collect();
+    let large_communities: BTreeSet<_> = advertisements.iter().flat_map(|one| &one.large_communities).collect();
+    if advertisements.len() > MAX_ADVERTISEMENTS {
+        Some(format!("{MAX_ADVERTISEMENTS} advertisements"))
+    } else if communities.len() > MAX_COMMUNITIES {
+        Some(format!("{MAX_COMMUNITIES} different communities"))
+    } else if large_communities.len() > MAX_COMMUNITIES {
+        Some(format!("{MAX_COMMUNITIES} different large communities"))
+    } else {
+        None
+    }
+}
+
+/// A value that cannot be read is left out, and an issue reports it.
+fn read_advertisement(path: &str, given: &api::EipAdvertisement, problems: &mut Problems) -> Advertisement {
     const HOST_ROUTES: &str = "each address has its own route";
     const NO_PREPEND: &str = "ironlb does not prepend its AS number";
-    let Some(given) = given else { return RouteSettings::default() };
-    let api::EipBgp {
+    const DEFAULT: &str = "ironlb uses the default";
+    let api::EipAdvertisement {
         aggregation_length,
         aggregation_length_v6,
         local_pref,
@@ -38,30 +100,26 @@ pub(crate) fn routes(given: Option<&api::EipBgp>, problems: &mut Problems) -> Ro
         large_communities,
         as_path_prepend,
         peers,
-        weighted,
-        // `eip` reads this field together with the protocol.
-        enabled: _,
     } = given;
 
-    let length_v4 = problems.read_number("spec.bgp.aggregationLength", *aggregation_length, 1..=32, HOST_ROUTES);
-    let length_v6 = problems.read_number("spec.bgp.aggregationLengthV6", *aggregation_length_v6, 1..=128, HOST_ROUTES);
-    RouteSettings {
+    let length_v4 =
+        problems.read_number(&format!("{path}.aggregationLength"), *aggregation_length, 1..=32, HOST_ROUTES);
+    let length_v6 =
+        problems.read_number(&format!("{path}.aggregationLengthV6"), *aggregation_length_v6, 1..=128, HOST_ROUTES);
+    Advertisement {
         aggregation_v4: length_v4.filter(|length| *length < 32),
         aggregation_v6: length_v6.filter(|length| *length < 128),
-        local_pref: problems.read_number("spec.bgp.localPref", *local_pref, 0..=u32::MAX, "ironlb uses the default"),
-        med: problems.read_number("spec.bgp.med", *med, 0..=u32::MAX, "no MED is sent"),
-        communities: read_set("spec.bgp.communities", communities.as_deref(), problems, community),
+        local_pref: problems.read_number(&format!("{path}.localPref"), *local_pref, 0..=u32::MAX, DEFAULT),
+        med: problems.read_number(&format!("{path}.med"), *med, 0..=u32::MAX, "no MED is sent"),
+        communities: read_set(&format!("{path}.communities"), communities.as_deref(), problems, community),
         large_communities: read_set(
-            "spec.bgp.largeCommunities",
+            &format!("{path}.largeCommunities"),
             large_communities.as_deref(),
             problems,
             large_community,
         ),
-        prepend: problems
-            .read_number("spec.bgp.asPathPrepend", *as_path_prepend, 0..=MAX_PREPEND, NO_PREPEND)
-            .unwrap_or(0),
+        prepend: problems.read_number(&format!("{path}.asPathPrepend"), *as_path_prepend, 0..=MAX_PREPEND, NO_PREPEND),
         peers: peers.as_ref().map(|peers| peers.iter().cloned().collect()),
-        weighted: weighted.unwrap_or(false),
     }
 }
 
@@ -128,8 +186,10 @@ mod tests {
             "peers": ["leaf1", "leaf2"], "weighted": true,
         }));
         assert_eq!(problems, [""; 0]);
+        assert!(read.weighted);
+        let [read] = <[Advertisement; 1]>::try_from(read.advertisements).unwrap();
         assert_eq!((read.aggregation_v4, read.aggregation_v6), (Some(24), Some(64)));
-        assert_eq!((read.local_pref, read.med, read.prepend, read.weighted), (Some(200), Some(0), 2, true));
+        assert_eq!((read.local_pref, read.med, read.prepend), (Some(200), Some(0), Some(2)));
         assert_eq!(read.communities, [65000 << 16 | 1, 0xFFFF_0000, 0xFFFF_FF01].into());
         assert_eq!(read.large_communities, [[64496, 1, u32::MAX]].into());
         assert_eq!(read.peers.unwrap().len(), 2);
@@ -139,6 +199,25 @@ mod tests {
     fn a_route_of_full_length_is_no_aggregate() {
         let (read, problems) = read(json!({"aggregationLength": 32, "aggregationLengthV6": 128}));
         assert_eq!((read, problems.len()), (RouteSettings::default(), 0));
+    }
+
+    #[test]
+    fn an_invalid_list_names_its_entry_and_reaches_no_further_peer() {
+        let numbered = |start: &str| (0..MAX_COMMUNITIES).map(|n| format!("{start}:{n}")).collect::<Vec<_>>();
+        let full = json!({"peers": ["a"], "communities": numbered("1"), "largeCommunities": numbered("1:1")});
+        for (given, field, entries) in [
+            (json!({"advertisements": []}), "", 0),
+            (json!({"advertisements": [{}], "peers": ["a"]}), "", 0),
+            (json!({"advertisements": [{"peers": ["a"]}], "med": 1}), "", 0),
+            (json!({"advertisements": [{"peers": []}, {"peers": ["a"], "med": -1}]}), "[1].med", 2),
+            (json!({"advertisements": [full, full, {"communities": ["2:2"]}, {}]}), "[2]", 2),
+            (json!({"advertisements": [full, {"largeCommunities": ["2:2:2"]}]}), "[1]", 1),
+            (json!({"advertisements": vec![json!({"peers": ["a"]}); 18]}), "[16]", 16),
+        ] {
+            let (read, fields) = read(given.clone());
+            assert_eq!(fields, [format!("spec.bgp.advertisements{field}")], "{given}");
+            assert_eq!((read.advertisements.len(), read.allows("other")), (entries, false), "{given}");
+        }
     }
 
     #[test]

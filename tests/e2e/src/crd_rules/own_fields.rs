@@ -11,6 +11,16 @@ fn table() -> Value {
         [{}, {"matchExpressions": [{"key": "a", "operator": "Exists"}, {"key": "b", "operator": "In", "values": ["c"]}]}],
         [{"matchExpressions": [{"key": "a", "operator": "in", "values": ["b"]}]}, {"matchExpressions": [{"key": "a", "operator": "In"}]}],
     ]);
+    let forms = json!([
+        [{}, {"peers": ["a"], "med": 1}, {"advertisements": [{}], "enabled": true, "weighted": true},
+         {"advertisements": [{}], "peers": null}, {"advertisements": null, "peers": ["a"]}],
+        [{"advertisements": [{}], "peers": []}, {"advertisements": [{}], "aggregationLength": 24},
+         {"advertisements": [{}], "communities": ["no-export"]}, {"advertisements": [{}], "med": 0}],
+    ]);
+    let advertisements = json!([
+        [[{"communities": ["no-export"]}, {"peers": ["a"], "aggregationLength": 24}], vec![json!({}); 16]],
+        [[], [null], [{"peers": ["a, b"]}], [{}, {"aggregationLength": 33}], vec![json!({}); 17]],
+    ]);
     let eip = json!({
         "exclude[]": [
             ["0.0.0.0/0", "192.0.2.255", "192.0.2.1 - 192.0.2.9, 2001:DB8::/128", "::1", "1:2:3:4:5:6:7:8", "fd00::1-fd00::a:b"],
@@ -34,6 +44,8 @@ fn table() -> Value {
         "quota.addressesPerNamespace": [[0], [-1]],
         "layer2.interfaces[]": [["bond0.100"], ["", "eth0 eth1", "can_reach:192.0.2.1"]],
         "layer2.conflictDetection": [["Enforce", "Warn", "Disabled"], ["Off", false]],
+        "bgp": forms,
+        "bgp.advertisements": advertisements,
         "bgp.aggregationLength": [[1, 32], [0, 33]],
         "bgp.aggregationLengthV6": [[1, 128], [0, 129]],
         "bgp.localPref": [[0, u32::MAX], [-1, 1_u64 << 32]],

@@ -33,6 +33,7 @@ fn value_of(schema: &Value, path: &str, number: &mut u32) -> Value {
             .as_object()
             .into_iter()
             .flatten()
+            .filter(|(name, _)| !is_short_form(schema, name))
             .map(|(name, property)| (name.clone(), value_of(property, &format!("{path}.{name}"), number)))
             .collect(),
         Some("object") => json!({"one": value_of(&schema["additionalProperties"], &format!("{path}{{}}"), number)}),
@@ -45,6 +46,11 @@ fn value_of(schema: &Value, path: &str, number: &mut u32) -> Value {
     }
 }
 
+/// True if the entries of `advertisements` have this field too. The schema rejects both forms together.
+fn is_short_form(parent: &Value, name: &str) -> bool {
+    parent["properties"]["advertisements"]["items"]["properties"][name].is_object()
+}
+
 /// Values for fields that do not accept every text.
 fn particular(path: &str) -> Option<Value> {
     match path {
@@ -54,8 +60,8 @@ fn particular(path: &str) -> Option<Value> {
         ".spec.routerId" => Some(json!("192.0.2.1")),
         ".spec.conf.neighborAddress" => Some(json!("192.0.2.2")),
         ".spec.sourceAddress" | ".spec.exclude[]" | ".spec.gateways[]" => Some(json!("192.0.2.3")),
-        ".spec.bgp.communities[]" => Some(json!("64496:1")),
-        ".spec.bgp.largeCommunities[]" => Some(json!("64496:1:2")),
+        ".spec.bgp.advertisements[].communities[]" => Some(json!("64496:1")),
+        ".spec.bgp.advertisements[].largeCommunities[]" => Some(json!("64496:1:2")),
         ".spec.reservations" => Some(json!([
             {"address": "192.0.2.4", "namespace": "shop", "name": "web"},
             {"address": "192.0.2.5", "serviceSelector": {"matchLabels": {"app": "web"}}},

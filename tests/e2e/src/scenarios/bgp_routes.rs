@@ -21,7 +21,7 @@ use crate::{release, web};
 /// FRR and BIRD are external peers.
 pub const SCENARIO: Scenario = Scenario {
     name: "bgp-routes",
-    shows: "routers have each vip's route with the attributes of its Eip, with the right nodes as next hops, with weights if the Eip wants them, on behalf of nodes without a session, and as an aggregate",
+    shows: "routers have each vip's route with the attributes of its Eip, with the right nodes as next hops, with weights if the Eip wants them, on behalf of nodes without a session, and as an aggregate, also beside host routes",
     first_address: 11,
     run: |ns| Box::pin(run(ns)),
 };
@@ -34,6 +34,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     attributes(ns).await.context("attributes")?;
     chosen_peers(ns).await.context("chosen peers")?;
     chosen_nodes(ns).await.context("chosen nodes")?;
+    advertisements(ns).await.context("an aggregate beside host routes")?;
     local(ns).await.context("externalTrafficPolicy Local")?;
     let outcome = async {
         aggregate(ns, &nodes).await.context("an aggregate")?;
@@ -171,6 +172,40 @@ async fn chosen_nodes(ns: &TestNamespace<'_>) -> Result<()> {
     let selector = json!({"nodeSelector": {"matchLabels": {"kubernetes.io/hostname": node}}});
     let vip = vip(ns, "nodes", "172.22.8.3", selector, "").await?;
     fabric::wait_for_next_hops(ns, vip, &[node]).await
+}
+
+/// Both routers get the host route, and the first one also gets the aggregate, with other attributes.
+async fn advertisements(ns: &TestNamespace<'_>) -> Result<()> {
+    let site = &ns.cluster().site;
+    let (border, inner) = (site.router(1), site.router(2));
+    let bgp = json!({"bgp": {"advertisements": [
+        {"communities": ["64512:32"]},
+        {"communities": ["64512:24"], "aggregationLength": 24, "asPathPrepend": 2, "peers": [fabric::peer_name(ns, border)]},
+    ]}});
+    let with_pods: BTreeSet<String> = web::ready_pods(ns).await?.into_values().collect();
+
+    for (name, aggregate, policy, nodes) in [
+        ("beside", "172.22.11.0/24", "Cluster", site.nodes().len()),
+        ("beside-local", "172.22.16.0/24", "Local", with_pods.len()),
+    ] {
+        let vip = vip(ns, name, aggregate, bgp.clone(), &format!("externalTrafficPolicy: {policy}")).await?;
+        let host = format!("{vip}/32");
+        for (router, prefix, community, path_length) in
+            [(border, aggregate, "64512:24", 3), (border, &host, "64512:32", 1), (inner, &host, "64512:32", 1)]
+        {
+            paths(router, prefix, |paths| {
+                ensure!(paths.iter().all(|path| path.communities == [community]), "communities");
+                ensure!(paths.iter().all(|path| path.as_path.len() == path_length), "AS path");
+                count(paths, nodes)
+            })
+            .await?;
+        }
+        ensure!(inner.paths(aggregate).await?.is_empty(), "{} has the aggregate too", inner.name());
+
+        ns.kubectl(&["delete", "service", name]).await?;
+        paths(border, aggregate, |paths| count(paths, 0)).await?;
+    }
+    Ok(())
 }
 
 /// Only nodes with a ready endpoint are next hops. Their weight is their number of endpoints.

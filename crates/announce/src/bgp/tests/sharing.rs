@@ -12,7 +12,7 @@ fn only_nodes_that_serve_all_services_advertise_while_one_has_a_session() {
     };
     assert_eq!((advertisers(&site, 4), unserved(&site)), ([2].into(), Vec::new()));
     let route = &decide_for(&site, &view(2, 4), &mut Memory::default(), at(100)).bgp.vips[&vip(0)];
-    assert!(route.is_local, "it enters no aggregate");
+    assert!(route.is_local, "it needs a host route");
 
     let mut expired = site.clone();
     Arc::make_mut(expired.speakers.get_mut(&node_name(2)).unwrap()).ready = false;

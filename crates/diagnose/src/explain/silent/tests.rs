@@ -73,7 +73,10 @@ fn each_obstacle_of_a_node_has_a_reason() {
             "NodeNotSelected",
         ),
         (|site| edit_report(site, "n2", |report| report.bgp.established.clear()), "NoBgpPeer"),
-        (|site| edit_eip(site, |eip| eip.routes.peers = Some(["leaf7".to_owned()].into())), "NoBgpPeer"),
+        (
+            |site| edit_eip(site, |eip| eip.routes.advertisements[0].peers = Some(["leaf7".to_owned()].into())),
+            "NoBgpPeer",
+        ),
         (
             |site| {
                 edit_report(site, "n2", |report| {
@@ -161,7 +164,7 @@ fn a_cordon_explains_nothing_if_the_advertising_node_is_no_better() {
 fn only_peers_that_may_have_the_route_are_listed() {
     let mut site = site();
     edit_report(&mut site, "n1", |report| _ = report.bgp.established.insert("leaf7".to_owned(), [IpFamily::V4].into()));
-    edit_eip(&mut site, |eip| eip.routes.peers = Some(["leaf7".to_owned()].into()));
+    edit_eip(&mut site, |eip| eip.routes.advertisements[0].peers = Some(["leaf7".to_owned()].into()));
     let explained = explain(&site, &ironlb_model::ServiceId::new("n", "s")).unwrap();
     assert_eq!(explained.vips[0].advertising, [("n1".into(), BTreeSet::from(["leaf7".to_owned()]))]);
 }

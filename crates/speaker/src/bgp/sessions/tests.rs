@@ -152,8 +152,8 @@ fn routes_of(snapshot: &Snapshot) -> Routes {
 fn path_to_this_node_comes_first() {
     let mut snapshot = with_peers(&[("leaf", peering())]);
     site::edit_eip(&mut snapshot, |eip| {
-        eip.routes.prepend = 2;
-        eip.routes.communities = [7].into();
+        eip.routes.advertisements[0].prepend = Some(2);
+        eip.routes.advertisements[0].communities = [7].into();
     });
     let routes = routes_of(&snapshot);
     let (key, attributes) = routes.first_key_value().expect("one route");

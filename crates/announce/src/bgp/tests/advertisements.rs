@@ -1,0 +1,110 @@
+//! An Eip with several advertisements.
+
+use ironlb_model::{Advertisement, MatchOption, PrefixRange, RouteCondition};
+
+use super::*;
+
+fn entry(peer: &str, length: u8, community: u32) -> Advertisement {
+    Advertisement {
+        peers: Some([peer.to_owned()].into()),
+        aggregation_v4: (length < 32).then_some(length),
+        communities: [community].into(),
+        ..Advertisement::default()
+    }
+}
+
+fn site_with(services: u32, entries: &[Advertisement]) -> Snapshot {
+    let mut site = bgp_site(3, services);
+    edit_eip(&mut site, |eip| eip.routes.advertisements = entries.to_vec());
+    site
+}
+
+fn decided(site: &Snapshot) -> Announcements {
+    decide_for(site, &view(0, 3), &mut Memory::default(), at(100))
+}
+
+#[test]
+fn every_entry_for_a_peer_applies() {
+    use TrafficPolicy::{Cluster, Local};
+    for (policy, entries, wanted, aggregates) in [
+        (Cluster, [entry("leaf1", 32, 1), entry("leaf1", 24, 2)], "/24 {2}, /32 {1}", 1),
+        (Cluster, [entry("leaf1", 25, 1), entry("leaf1", 24, 2)], "/24 {2}, /25 {1}", 2),
+        (Cluster, [entry("leaf1", 24, 1), entry("leaf1", 24, 2)], "/24 {1, 2}", 1),
+        (Cluster, [entry("other", 32, 1), entry("leaf1", 24, 2)], "/24 {2}", 1),
+        (Cluster, [entry("leaf1", 32, 1), entry("other", 24, 2)], "/32 {1}", 0),
+        (Local, [entry("leaf1", 32, 1), entry("leaf1", 24, 2)], "/24 {2}, /32 {1}", 1),
+        (Local, [entry("other", 32, 1), entry("leaf1", 24, 2)], "/32 {2}", 0),
+        (Local, [entry("leaf1", 25, 1), entry("leaf1", 24, 2)], "/32 {1, 2}", 0),
+    ] {
+        let mut site = site_with(1, &entries);
+        edit_service(&mut site, "s0", |service| service.traffic_policy = policy);
+        let routes = routes_for_leaf(&site);
+        let shown: Vec<_> = routes.iter().map(|(prefix, route)| format!("{prefix} {:?}", route.communities)).collect();
+        assert_eq!(shown.join(", ").replace("10.0.0.0", ""), wanted, "{policy:?} {entries:?}");
+        assert_eq!(decided(&site).bgp.aggregates().len(), aggregates, "{policy:?} {entries:?}");
+    }
+}
+
+#[test]
+fn the_first_entry_that_sets_a_number_wins() {
+    let numbered = |n: u8| Advertisement {
+        local_pref: Some(n.into()),
+        med: Some(n.into()),
+        prepend: Some(n),
+        large_communities: [[n.into(); 3]].into(),
+        ..Advertisement::default()
+    };
+    for first in [0, 2] {
+        let site = site_with(1, &[Advertisement::default(), numbered(first), numbered(1)]);
+        let (_, route) = routes_for_leaf(&site).remove(0);
+        assert_eq!([route.local_pref, route.med], [Some(u32::from(first)); 2]);
+        assert_eq!((route.as_path.len(), route.large_communities.len()), (usize::from(first), 2));
+    }
+}
+
+#[test]
+fn only_a_host_route_has_a_weight() {
+    let mut site = site_with(1, &[entry("leaf1", 24, 1), entry("leaf1", 32, 2)]);
+    edit_eip(&mut site, |eip| eip.routes.weighted = true);
+    edit_service(&mut site, "s0", |service| service.traffic_policy = TrafficPolicy::Local);
+    put_endpoints(&mut site, "s0", &[0]);
+    let weights: Vec<_> = routes_for_leaf(&site).iter().map(|(_, route)| route.link_bandwidth).collect();
+    assert_eq!(weights, [None, Some(125_000)]);
+}
+
+#[test]
+fn an_aggregate_follows_its_least_lowered_vip() {
+    let site = site_with(2, &[entry("leaf1", 24, 1), entry("leaf1", 32, 2)]);
+    for (replaced, is_drained, prepends) in [
+        ([true, false], false, [0, 6, 0]),
+        ([false, true], false, [0, 0, 6]),
+        ([true, false], true, [3, 6, 3]),
+        ([true, true], false, [6, 6, 6]),
+    ] {
+        let mut plan = decided(&site).bgp;
+        for (route, is_pod_replaced) in plan.vips.values_mut().zip(replaced) {
+            (route.is_local, route.is_drained, route.is_pod_replaced) = (true, is_drained, is_pod_replaced);
+        }
+        let routes = plan.routes("leaf1", None, &site.nodes, &node_name(0));
+        assert_eq!(routes.values().map(|route| route.as_path.len()).collect::<Vec<_>>(), prepends);
+    }
+}
+
+#[test]
+fn a_vip_is_advertised_if_the_policy_accepts_one_of_its_prefixes() {
+    let mut site = site_with(1, &[entry("leaf1", 24, 1), entry("leaf1", 32, 2)]);
+    let named = LocalBgpConfig { policy: Some("export".to_owned()), ..local_config() };
+    site.bgp_confs.insert("default".to_owned(), conf(named));
+    for (least, most, advertised) in [(24, 24, 1), (32, 32, 1), (24, 32, 0)] {
+        let range = PrefixRange { prefix: "10.0.0.0/8".parse().unwrap(), least, most };
+        let rejects = Statement {
+            name: "s".to_owned(),
+            conditions: vec![RouteCondition::Prefix(MatchOption::Any, vec![range])],
+            actions: Vec::new(),
+            disposition: Some(Disposition::Reject),
+        };
+        let export = Chain { statements: vec![rejects], default: Disposition::Accept };
+        site.policies.insert("export".to_owned(), Arc::new(Policy { import: Chain::default(), export }));
+        assert_eq!(decided(&site).report.bgp.advertised_count, advertised, "/{least} to /{most} rejected");
+    }
+}
