@@ -520,6 +520,10 @@ fn pruned(value: Value) -> Value {
             let rest: serde_json::Map<_, _> = entries.filter(|(_, inner)| !inner.is_null()).collect();
             if rest.is_empty() { Value::Null } else { Value::Object(rest) }
         }
+        // An advertisement without any field still has an effect, so a list keeps all its items.
+        Value::Array(items) => {
+            items.into_iter().map(pruned).map(|item| if item.is_null() { json!({}) } else { item }).collect()
+        }
         other => other,
     }
 }

@@ -33,6 +33,7 @@ pub(crate) struct Layer2<'a> {
 pub(crate) struct Bgp<'a> {
     spec: Field<'a>,
     nodes: Vec<Selector>,
+    /// Empty means all peers, unlike in an Eip.
     peers: BTreeSet<String>,
     /// The prefix lengths for IPv4 and IPv6, if they are not those of one address.
     lengths: [Option<u32>; 2],
@@ -324,7 +325,7 @@ fn set_layer2(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
 
 /// Call this after [`set_layer2`], whose nodes take precedence.
 fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
-    let Some(main) = main_advertisement(pool) else {
+    let Some(first) = pool.bgp.first() else {
         if pool.layer2.is_empty() {
             pool.spec.report_missing(
                 "no advertisement names this pool, so ironlb only allocates its addresses (bgp.enabled is false)",
@@ -335,7 +336,7 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     };
 
     if !around.has_peers {
-        main.spec.report_missing("there is no BGP peer, so no router gets these routes");
+        first.spec.report_missing("there is no BGP peer, so no router gets these routes");
         // Layer 2 alone serves such a pool.
         if !pool.layer2.is_empty() {
             return;
@@ -343,8 +344,11 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     }
 
     let nodes: Vec<Selector> = pool.bgp.iter().flat_map(|one| one.nodes.clone()).collect();
-    let bgp_nodes = node_selector(&nodes, &main.spec, around.cluster);
-    eip["bgp"] = routes(main, pool, around);
+    let bgp_nodes = node_selector(&nodes, &first.spec, around.cluster);
+    eip["bgp"] = routes(pool, around);
+    for advertisement in &pool.bgp {
+        report_routes_of_other_nodes(pool, advertisement);
+    }
     if pool.layer2.is_empty() {
         eip["nodeSelector"] = bgp_nodes;
     } else {
@@ -354,15 +358,9 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
                 "Eip {} has a single nodeSelector: the nodes selected for Layer 2 also advertise by BGP",
                 pool.name
             );
-            main.spec.get("nodeSelectors").report_loss(&text);
+            first.spec.get("nodeSelectors").report_loss(&text);
         }
     }
-}
-
-/// The advertisement with the shortest prefix, which other networks get. Routes to single addresses beside it often
-/// have `no-advertise`.
-fn main_advertisement<'p, 'a>(pool: &'p Pool<'a>) -> Option<&'p Bgp<'a>> {
-    pool.bgp.iter().min_by_key(|one| one.lengths.map(|length| length.unwrap_or(u32::MAX)))
 }
 
 /// The preferences of all advertisements, with the highest weight first. Null if there are none.
@@ -440,80 +438,90 @@ fn includes(first: &[Selector], second: &[Selector]) -> bool {
     first.contains(&Selector::default()) || second.iter().all(|selector| first.contains(selector))
 }
 
-/// The field `bgp` of the Eip. An Eip has one kind of route, which follows the advertisement `main`.
-fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
-    // Advertisements of the same route add their attributes.
-    let mut communities = BTreeSet::new();
-    let mut local_pref = None;
-    for one in pool.bgp.iter().filter(|one| is_same_route(one, main)) {
-        communities.extend(one.communities.iter().cloned());
-        local_pref = local_pref.or(one.local_pref);
+/// The field `bgp` of the Eip, in the short form if one entry is enough.
+fn routes(pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
+    let mut merged = merge_advertisements(&pool.bgp);
+    if around.sends_zero_preference {
+        // The first entry with a preference wins, so the zeros must come last.
+        merged.sort_by_key(|one| one.local_pref.is_none());
+        for one in &mut merged {
+            one.local_pref.get_or_insert(0);
+        }
     }
 
-    for one in pool.bgp.iter().filter(|one| !is_same_route(one, main)) {
-        // The whole route is lost, so its attributes need no note.
-        if one.lengths != main.lengths {
-            let effect = "routers get only the routes with the shortest prefix, and not these";
-            report_lost_route_field(pool, one, "aggregationLength", effect);
+    match merged.as_slice() {
+        [only] => entry(only),
+        several => json!({"advertisements": several.iter().map(entry).collect::<Value>()}),
+    }
+}
+
+/// Merges advertisements that differ only in their attributes, or only in their peers.
+fn merge_advertisements<'a>(advertisements: &[Bgp<'a>]) -> Vec<Bgp<'a>> {
+    let mut merged: Vec<Bgp<'a>> = Vec::new();
+    for next in advertisements {
+        let Some(earlier) = merged.iter_mut().find(|earlier| fit_one_entry(earlier, next)) else {
+            merged.push(next.clone());
             continue;
-        }
-        // The route stays, with the attributes of the main route.
-        let effect = "the peers of this advertisement get the value from another advertisement";
-        if one.local_pref != local_pref {
-            report_lost_route_field(pool, one, "localPref", effect);
-        }
-        if one.communities != communities {
-            report_lost_route_field(pool, one, "communities", effect);
+        };
+        earlier.communities.extend(next.communities.iter().cloned());
+        earlier.local_pref = earlier.local_pref.or(next.local_pref);
+        if earlier.peers.is_empty() || next.peers.is_empty() {
+            earlier.peers.clear();
+        } else {
+            earlier.peers.extend(next.peers.iter().cloned());
         }
     }
+    merged
+}
 
-    if local_pref.is_none() && around.sends_zero_preference {
-        local_pref = Some(0);
-    }
+fn fit_one_entry(one: &Bgp<'_>, other: &Bgp<'_>) -> bool {
+    let has_same_attributes = one.communities == other.communities && one.local_pref == other.local_pref;
+    one.lengths == other.lengths && (one.peers == other.peers || has_same_attributes)
+}
+
+fn entry(advertisement: &Bgp<'_>) -> Value {
+    let Bgp { lengths, local_pref, communities, peers, .. } = advertisement;
     json!({
-        "aggregationLength": main.lengths[0],
-        "aggregationLengthV6": main.lengths[1],
+        "aggregationLength": lengths[0],
+        "aggregationLengthV6": lengths[1],
         "localPref": local_pref,
         "communities": unless_empty(communities.iter().filter(|one| !one.starts_with("large:")).cloned()),
         "largeCommunities": unless_empty(communities.iter().filter_map(|one| one.strip_prefix("large:"))),
-        "peers": unless_empty(peers_of_eip(pool)),
+        "peers": unless_empty(peers.iter().cloned()),
     })
 }
 
-/// True if the same nodes send the same prefixes to the same peers.
-fn is_same_route(one: &Bgp<'_>, other: &Bgp<'_>) -> bool {
-    one.lengths == other.lengths && one.nodes == other.nodes && one.peers == other.peers
-}
+/// An entry of an Eip selects no nodes. Reports what the nodes of this advertisement get from the other advertisements.
+fn report_routes_of_other_nodes(pool: &Pool<'_>, advertisement: &Bgp<'_>) {
+    let start = format!("all nodes of Eip {} have the same advertisements", pool.name);
+    for other in &pool.bgp {
+        let name = other.spec.object.name();
+        let mut own: Vec<_> = pool.bgp.iter().filter(|one| includes(&one.nodes, &advertisement.nodes)).collect();
+        own.retain(|one| one.lengths == other.lengths);
+        if !reach_peers_of(&own, other) {
+            advertisement.spec.get("peers").report_loss(&format!(
+                "{start}, so these nodes also send the routes of {name} to its peers: limit the nodes in those \
+                 BgpPeers, or split the pool"
+            ));
+            continue;
+        }
 
-fn report_lost_route_field(pool: &Pool<'_>, advertisement: &Bgp<'_>, field: &str, effect: &str) {
-    let text = format!("Eip {} advertises the same routes to all its peers: {effect}", pool.name);
-    advertisement.spec.get(field).report_loss(&text);
-}
-
-/// The peers of all advertisements. Reports a loss for the nodes that had fewer peers.
-fn peers_of_eip(pool: &Pool<'_>) -> BTreeSet<String> {
-    let peers = united_peers(pool.bgp.iter());
-    for one in &pool.bgp {
-        let of_these_nodes = pool.bgp.iter().filter(|other| includes(&other.nodes, &one.nodes));
-        if united_peers(of_these_nodes) != peers {
-            let text =
-                format!("Eip {} has a single list of peers: these nodes also advertise to the other peers", pool.name);
-            one.spec.get("peers").report_loss(&text);
+        own.retain(|one| one.communities.is_superset(&other.communities));
+        own.retain(|one| other.local_pref.is_none() || one.local_pref == other.local_pref);
+        if !reach_peers_of(&own, other) {
+            advertisement.spec.get("nodeSelectors").report_loss(&format!(
+                "{start}, so the routes of these nodes also get the communities of {name}, and may get its localPref"
+            ));
         }
     }
-    peers
 }
 
-fn united_peers<'a>(advertisements: impl Iterator<Item = &'a Bgp<'a>>) -> BTreeSet<String> {
-    let mut peers = BTreeSet::new();
-    for one in advertisements {
-        // An empty list means all peers, in MetalLB and in ironlb.
-        if one.peers.is_empty() {
-            return BTreeSet::new();
-        }
-        peers.extend(one.peers.iter().cloned());
+/// True if these advertisements together have all peers of the other one.
+fn reach_peers_of(advertisements: &[&Bgp<'_>], other: &Bgp<'_>) -> bool {
+    if advertisements.iter().any(|one| one.peers.is_empty()) {
+        return true;
     }
-    peers
+    !other.peers.is_empty() && other.peers.iter().all(|peer| advertisements.iter().any(|one| one.peers.contains(peer)))
 }
 
 /// What only a live cluster shows.

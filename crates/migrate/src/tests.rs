@@ -189,14 +189,36 @@ fn advertisements_become_fields_of_the_eip() {
         (
             "localPref differs by peer",
             &["BGPAdvertisement b {peers: [r], localPref: 1}", "BGPAdvertisement c {peers: [s], localPref: 2}"],
-            "protocol: bgp, bgp: {peers: [r, s], localPref: 1}",
-            &["c spec.localPref"],
+            "protocol: bgp, bgp: {advertisements: [{peers: [r], localPref: 1}, {peers: [s], localPref: 2}]}",
+            &[],
+        ),
+        (
+            "an empty list means all peers",
+            &["BGPAdvertisement b {peers: [r]}", "BGPAdvertisement c {peers: []}"],
+            "protocol: bgp",
+            &[],
+        ),
+        (
+            "no-export for one peer",
+            &["BGPAdvertisement b {}", "BGPAdvertisement c {peers: [r], communities: ['65535:65281']}"],
+            "protocol: bgp, bgp: {advertisements: [{}, {peers: [r], communities: ['65535:65281']}]}",
+            &[],
+        ),
+        (
+            "the native mode's preference 0 hides no other",
+            &[
+                "BGPAdvertisement b {}",
+                "BGPAdvertisement c {peers: [r], localPref: 7}",
+                "BGPPeer r {myASN: 1, peerASN: 1, peerAddress: 10.0.0.1}",
+            ],
+            "protocol: bgp, bgp: {advertisements: [{peers: [r], localPref: 7}, {localPref: 0}]}",
+            &[],
         ),
         (
             "host routes beside an aggregate",
             &["BGPAdvertisement b {communities: ['65535:65282']}", "BGPAdvertisement c {aggregationLength: 24}"],
-            "protocol: bgp, bgp: {aggregationLength: 24}",
-            &["b spec.aggregationLength"],
+            "protocol: bgp, bgp: {advertisements: [{communities: ['65535:65282']}, {aggregationLength: 24}]}",
+            &[],
         ),
         (
             "aggregate larger than the pool",
@@ -228,6 +250,9 @@ fn a_merge_of_advertisements_names_each_change() {
         ),
         ("all nodes have both peers", "BGP", &["peers: [r], X", "peers: [s], X", "peers: [r, s], Z"], &[]),
         ("some nodes have all peers", "BGP", &["peers: [r]", "X"], &["a0 spec.peers"]),
+        ("some nodes have an aggregate", "BGP", &["", "aggregationLength: 24, X"], &["routes of a1"]),
+        ("some nodes have a community", "BGP", &["X", "communities: ['1:1'], Z"], &["a0 spec.nodeSelectors"]),
+        ("some nodes have a preference", "BGP", &["localPref: 7, X", "Z"], &["a1 spec.nodeSelectors"]),
         ("all nodes have all peers", "BGP", &["peers: [r], X", ""], &[]),
     ];
     for (row, kind, specs, losses) in table {
