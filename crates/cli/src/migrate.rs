@@ -28,6 +28,8 @@ const RECORD: &str = "addresses.txt";
 /// The exit code if something is lost or changes. clap uses 2 for a wrong command line.
 const DIFFERS: u8 = 3;
 
+const WIDER_EXPOSURE: &str = "Wider exposure (review or correct the Eips, then pass --accept-wider-exposure)";
+
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     /// Convert MetalLB's configuration into chart values and ironlb objects. The exit code is 3 if something is lost.
@@ -59,6 +61,10 @@ pub(crate) struct Args {
     /// unchanged and announced.
     #[arg(long)]
     check: bool,
+
+    /// Pass the check even if the converted configuration announces addresses or routes where MetalLB does not.
+    #[arg(long, requires = "check")]
+    accept_wider_exposure: bool,
 
     #[command(flatten)]
     connection: Connection,
@@ -243,7 +249,7 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterF
     let mut screen = Screen::default();
     let is_good = if is_before_migration(speakers, &facts) {
         let converted = convert_cluster(args, client, speakers, &facts).await?;
-        check_before(&args.output_dir, &converted, facts, &mut screen)?
+        check_before(args, &converted, facts, &mut screen)?
     } else {
         check_after(&args.output_dir, client, &facts, &mut screen).await?
     };
@@ -252,12 +258,8 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterF
 }
 
 /// Records the addresses, and shows what the migration would change. Returns true if the user has nothing to fix.
-fn check_before(
-    directory: &Path,
-    converted: &Converted,
-    facts: ClusterFacts,
-    screen: &mut Screen,
-) -> anyhow::Result<bool> {
+fn check_before(args: &Args, converted: &Converted, facts: ClusterFacts, screen: &mut Screen) -> anyhow::Result<bool> {
+    let directory = &args.output_dir;
     let mut snapshot = facts.snapshot;
     let record = renew_record(directory, &snapshot, converted)?;
     save(directory, &[(RECORD, record.text())])?;
@@ -274,7 +276,9 @@ fn check_before(
 
     suppose(&mut snapshot, converted, has_settings);
     let interfaces = check::interfaces(&snapshot, is_installed);
-    Ok(show_comparison(&check::before(&record, snapshot), &interfaces, Phase::Before, screen))
+    let exposure = check::wider_exposure(converted, args.accept_wider_exposure);
+    let sections = [("Interfaces", interfaces), (WIDER_EXPOSURE, exposure)];
+    Ok(show_comparison(&check::before(&record, snapshot), &sections, Phase::Before, screen))
 }
 
 /// Compares the cluster with the recorded addresses. Returns true if the user has nothing to fix.
@@ -295,7 +299,8 @@ async fn check_after(
 
     screen.line(Tone::Heading, &format!("After the migration, compared with {}", path.display()));
     let interfaces = check::interfaces(&facts.snapshot, facts.running.controller.is_some());
-    let is_good = show_comparison(&check::after(&record, &facts.snapshot), &interfaces, Phase::After, screen);
+    let sections = [("Interfaces", interfaces)];
+    let is_good = show_comparison(&check::after(&record, &facts.snapshot), &sections, Phase::After, screen);
 
     if let Some((namespace, name)) = &controller {
         let fix = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
@@ -316,8 +321,11 @@ enum Phase {
     After,
 }
 
+/// A heading and its lines. A line with an error fails the check.
+type Section = (&'static str, Vec<(Severity, String)>);
+
 /// Adds the table and its summary to the screen. Returns true if the user has nothing to fix.
-fn show_comparison(rows: &[Row], interfaces: &[(Severity, String)], phase: Phase, screen: &mut Screen) -> bool {
+fn show_comparison(rows: &[Row], sections: &[Section], phase: Phase, screen: &mut Screen) -> bool {
     let mut table =
         Table::new(&["SERVICE", "BEFORE", if phase == Phase::Before { "WITH IRONLB" } else { "NOW" }, "RESULT"]);
     for Row { service, before, after, severity, result } in rows {
@@ -325,10 +333,14 @@ fn show_comparison(rows: &[Row], interfaces: &[(Severity, String)], phase: Phase
     }
     screen.line(Tone::Plain, "");
     screen.table(&table);
-    screen.section("Interfaces", interfaces.iter().map(|(severity, text)| (Tone::of(*severity), text.clone())));
 
     let count = |severity| rows.iter().filter(|row| row.severity == severity).count();
-    let bad = count(Severity::Error) + interfaces.iter().filter(|(severity, _)| *severity == Severity::Error).count();
+    let mut bad = count(Severity::Error);
+    for (heading, lines) in sections {
+        screen.section(heading, lines.iter().map(|(severity, text)| (Tone::of(*severity), text.clone())));
+        bad += lines.iter().filter(|(severity, _)| *severity == Severity::Error).count();
+    }
+
     let all = counted(rows.len(), "Service");
     let problems = counted(bad, "problem");
     let summary = match (bad, phase) {
@@ -374,9 +386,10 @@ mod tests {
     }
 
     #[test]
-    fn only_an_error_about_an_interface_fails_the_check() {
-        let is_good =
-            |severity| show_comparison(&[], &[(severity, String::new())], Phase::Before, &mut Screen::default());
+    fn only_an_error_in_a_section_fails_the_check() {
+        let is_good = |severity| {
+            show_comparison(&[], &[("", vec![(severity, String::new())])], Phase::Before, &mut Screen::default())
+        };
         assert_eq!([Severity::Error, Severity::Warning].map(is_good), [false, true]);
     }
 }

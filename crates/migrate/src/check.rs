@@ -307,6 +307,13 @@ fn with_sharing<'a>(
     rows
 }
 
+/// A line for each loss that widens exposure. Only the user can accept one, because MetalLB's objects still show the
+/// loss after the user has corrected the Eip.
+pub fn wider_exposure(converted: &Converted, is_accepted: bool) -> Vec<(Severity, String)> {
+    let severity = if is_accepted { Severity::Warning } else { Severity::Error };
+    converted.notes.iter().filter(|note| note.widens_exposure).map(|note| (severity, note.to_string())).collect()
+}
+
 /// Takes from the conversion what the cluster does not have yet.
 pub fn suppose(snapshot: &mut Snapshot, converted: &Converted, has_settings: bool) {
     if snapshot.eips.is_empty() {

@@ -398,13 +398,13 @@ fn report_local_services(pool: &Pool<'_>, eip: &Eip, peer: &str, services: Optio
          only the aggregate's communities"
     );
     let Some(services) = services else {
-        pool.spec.report_loss(&format!("{text}: {FIX}"));
+        pool.spec.report_widening(&format!("{text}: {FIX}"));
         return;
     };
 
     for service in services.iter().filter(|service| service.traffic_policy == TrafficPolicy::Local) {
         if service.addresses().any(|vip| eip.spans(vip) && families.contains(&IpFamily::of(vip))) {
-            pool.spec.report_loss(&format!("{text} (this affects {}): {FIX}", service.id));
+            pool.spec.report_widening(&format!("{text} (this affects {}): {FIX}", service.id));
             return;
         }
     }

@@ -27,6 +27,8 @@ pub struct Note {
     pub level: Level,
     pub place: Place,
     pub text: String,
+    /// True for a loss by which ironlb announces an address or a route where MetalLB does not.
+    pub widens_exposure: bool,
 }
 
 impl fmt::Display for Note {
@@ -86,7 +88,7 @@ enum Read {
 
 impl Notes {
     pub fn add(&self, level: Level, place: Place, text: String) {
-        self.notes.borrow_mut().insert(Note { level, place, text });
+        self.notes.borrow_mut().insert(Note { level, place, text, widens_exposure: false });
     }
 
     fn read_state(&self, value: &Value) -> Option<Read> {
@@ -252,6 +254,13 @@ impl<'a> Field<'a> {
         self.report(Level::Loss, text);
     }
 
+    /// Reports a loss that widens exposure. The text must say what ironlb announces in addition.
+    pub(crate) fn report_widening(&self, text: &str) {
+        let text = format!("{}: wider exposure: {text}", self.subject());
+        let note = Note { level: Level::Loss, place: self.place(), text, widens_exposure: true };
+        self.notes.notes.borrow_mut().insert(note);
+    }
+
     pub(crate) fn report_info(&self, text: &str) {
         self.report(Level::Info, text);
     }
@@ -269,9 +278,13 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn report(&self, level: Level, text: &str) {
+        self.notes.add(level, self.place(), format!("{}: {text}", self.subject()));
+    }
+
+    fn subject(&self) -> String {
         let subject = [&self.object.kind, self.object.name(), self.path.trim_start_matches('.')];
         let subject: Vec<&str> = subject.into_iter().filter(|part| !part.is_empty()).collect();
-        self.notes.add(level, self.place(), format!("{}: {text}", subject.join(" ")));
+        subject.join(" ")
     }
 
     /// Reports a loss for each field inside that the conversion has not looked at.

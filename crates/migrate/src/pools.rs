@@ -130,7 +130,7 @@ pub(crate) fn advertised<'p, 'a>(spec: &Field<'a>, pools: &'p mut [Pool<'a>]) ->
 fn read_nodes(spec: &Field<'_>) -> Vec<Selector> {
     let services = spec.get("serviceSelectors");
     if services.is_set() {
-        services.report_loss(
+        services.report_widening(
             "ironlb announces all Services of an Eip, including those that these selectors do not \
             match",
         );
@@ -354,12 +354,17 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     } else {
         eip["bgp"]["enabled"] = true.into();
         if eip["nodeSelector"] != bgp_nodes {
-            let text = format!(
-                "Eip {} has a single nodeSelector: the nodes selected for Layer 2 also advertise by BGP",
-                pool.name
-            );
-            first.spec.get("nodeSelectors").report_loss(&text);
+            report_lost_bgp_nodes(pool, &nodes, &first.spec.get("nodeSelectors"));
         }
+    }
+}
+
+fn report_lost_bgp_nodes(pool: &Pool<'_>, bgp_nodes: &[Selector], field: &Field<'_>) {
+    let start = format!("Eip {} has a single nodeSelector", pool.name);
+    if pool.layer2.iter().all(|one| includes(bgp_nodes, &one.nodes)) {
+        field.report_loss(&format!("{start}: only the nodes selected for Layer 2 advertise by BGP"));
+    } else {
+        field.report_widening(&format!("{start}: the nodes selected for Layer 2 also advertise by BGP"));
     }
 }
 
@@ -403,9 +408,11 @@ fn interfaces(pool: &Pool<'_>) -> Vec<String> {
         // Nothing changes for the nodes that an open advertisement selects, too.
         for one in limited {
             if !open.iter().any(|other| includes(&other.nodes, &one.nodes)) {
-                let effect = "these nodes may answer on any interface, because another advertisement does not restrict \
-                    the interfaces";
-                report_lost_interfaces(pool, one, effect);
+                one.spec.get("interfaces").report_widening(&format!(
+                    "for Eip {}, these nodes may answer on any interface, because another advertisement does not \
+                     restrict the interfaces",
+                    pool.name
+                ));
             }
         }
         return Vec::new();
@@ -419,18 +426,33 @@ fn interfaces(pool: &Pool<'_>) -> Vec<String> {
             }
         }
         if names.len() > 1 {
-            let effect = format!(
-                "a node answers on only one of {}: the first in the address's subnet, or else the first that is up",
+            one.spec.get("interfaces").report_loss(&format!(
+                "for Eip {}, a node answers on only one of {}: the first in the address's subnet, or else the first \
+                 that is up",
+                pool.name,
                 names.join(", ")
-            );
-            report_lost_interfaces(pool, one, &effect);
+            ));
         }
     }
+    report_interfaces_of_other_nodes(pool, &names);
     names
 }
 
-fn report_lost_interfaces(pool: &Pool<'_>, advertisement: &Layer2<'_>, effect: &str) {
-    advertisement.spec.get("interfaces").report_loss(&format!("for Eip {}, {effect}", pool.name));
+/// Reports the nodes to which MetalLB allows only some of the Eip's interfaces.
+fn report_interfaces_of_other_nodes(pool: &Pool<'_>, names: &[String]) {
+    for advertisement in &pool.layer2 {
+        let mut added = names.to_vec();
+        for own in pool.layer2.iter().filter(|one| includes(&one.nodes, &advertisement.nodes)) {
+            added.retain(|name| !own.interfaces.contains(name));
+        }
+        if !added.is_empty() {
+            advertisement.spec.get("interfaces").report_widening(&format!(
+                "Eip {} has a single list of interfaces, so these nodes may also answer on {}",
+                pool.name,
+                added.join(", ")
+            ));
+        }
+    }
 }
 
 /// True if the first selectors certainly select each node that the second ones select.
@@ -499,7 +521,7 @@ fn report_routes_of_other_nodes(pool: &Pool<'_>, advertisement: &Bgp<'_>) {
         let mut own: Vec<_> = pool.bgp.iter().filter(|one| includes(&one.nodes, &advertisement.nodes)).collect();
         own.retain(|one| one.lengths == other.lengths);
         if !reach_peers_of(&own, other) {
-            advertisement.spec.get("peers").report_loss(&format!(
+            advertisement.spec.get("peers").report_widening(&format!(
                 "{start}, so these nodes also send the routes of {name} to its peers: limit the nodes in those \
                  BgpPeers, or split the pool"
             ));

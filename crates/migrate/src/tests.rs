@@ -137,7 +137,7 @@ fn advertisements_become_fields_of_the_eip() {
                 "L2Advertisement m {interfaces: [e1]}",
             ],
             "protocol: layer2, layer2: {interfaces: [e0, e1]}",
-            &["m spec.interfaces"],
+            &["m spec.interfaces", "may also answer on e0"],
         ),
         (
             "different nodes for BGP",

@@ -7,7 +7,7 @@ use ironlb_model::{OtherLoadBalancer, Product, ReportedInterface, Service, Sever
 use ironlb_translate as translate;
 
 use super::*;
-use crate::check::{Record, Row, after, before, interfaces, suppose};
+use crate::check::{Record, Row, after, before, interfaces, suppose, wider_exposure};
 
 /// Reads `NAMESPACE/NAME PORT HELD REQUESTED`. A dash is no address, and `key` is a sharing key in place of the
 /// request.
@@ -116,6 +116,45 @@ fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
         let text = yaml(&[POOL, PEER, &routed, &speaker("", "0.15.2", &[])]);
         let converted = of_files(&[("a.yaml", &text)], Some(&Cluster { services, ..Cluster::default() }));
         assert_notes(row, &converted, Level::Loss, loss.as_slice());
+    }
+}
+
+#[test]
+fn only_a_loss_that_widens_exposure_fails_the_check_until_it_is_accepted() {
+    let table: &[(&[&str], Option<&str>)] = &[
+        (&["BGP serviceSelectors: [matchLabels: {a: x}]"], Some("all Services")),
+        (&["L2 serviceSelectors: [matchLabels: {a: x}]"], Some("all Services")),
+        (&["L2 interfaces: [e0, e1]"], None),
+        (&["L2 interfaces: [e0]", "L2 interfaces: [e1], SOME"], Some("also answer on e1")),
+        (&["L2 interfaces: [e0]", "L2 SOME"], Some("any interface")),
+        (&["L2 ", "BGP SOME"], Some("also advertise by BGP")),
+        (&["L2 SOME", "BGP "], None),
+        (&["BGP peers: [s]", "BGP peers: [r], SOME"], Some("routes of a1")),
+        (&["BGP ", "BGP localPref: 7, SOME"], None),
+        (&["BGP aggregationLength: 24"], Some("peer r gets a host route")),
+        (&["BGP aggregationLengthV6: 64"], None),
+        (&["BGP aggregationLength: 24", "BGP communities: ['65535:65281']"], None),
+        (&["BGP aggregationLength: 24", "BGP communities: ['65535:65281'], peers: [s]"], Some("peer r gets a host")),
+    ];
+    let mut local = service(&"a/x 1 192.0.2.7 -");
+    Arc::make_mut(&mut local).traffic_policy = ironlb_model::TrafficPolicy::Local;
+    let cluster = Cluster { services: Some(vec![local]), ..Cluster::default() };
+
+    for (advertisements, wanted) in table {
+        let mut text = yaml(&[POOL, PEER]);
+        for (number, line) in advertisements.iter().enumerate() {
+            let (kind, spec) = line.split_once(' ').unwrap();
+            let spec = spec.replace("SOME", "nodeSelectors: [matchLabels: {a: x}]");
+            text = yaml(&[&text, &format!("{kind}Advertisement a{number} {{{spec}}}")]);
+        }
+        let converted = of_files(&[("f.yaml", &text)], Some(&cluster));
+        for (is_accepted, severity) in [(false, Severity::Error), (true, Severity::Warning)] {
+            match (wider_exposure(&converted, is_accepted).as_slice(), wanted) {
+                ([], None) => {}
+                ([(found, line)], Some(wanted)) if *found == severity && line.contains(wanted) => {}
+                (lines, _) => panic!("{advertisements:?}: wanted {severity:?} {wanted:?}, got {lines:?}"),
+            }
+        }
     }
 }
 
