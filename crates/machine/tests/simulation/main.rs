@@ -18,6 +18,7 @@ mod network;
 mod promise;
 mod random;
 mod random_faults;
+mod recorded_faults;
 mod shared;
 mod speakers;
 mod takeover;

@@ -146,8 +146,8 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
     }
 }
 
-struct Run {
-    cluster: Cluster,
+pub(crate) struct Run {
+    pub(crate) cluster: Cluster,
     /// The steps that end the present faults.
     repairs: Vec<Fault>,
     /// Since when each breach lasts, or since the last fault if that is later.
@@ -164,8 +164,21 @@ struct Run {
 }
 
 impl Run {
+    pub(crate) fn new(cluster: Cluster) -> Self {
+        Self {
+            cluster,
+            repairs: Vec::new(),
+            open: BTreeMap::new(),
+            old_objects_at: None,
+            outage_at: None,
+            unmuted_at: [None; 2],
+            started_at: None,
+            lost_frames_at: BTreeMap::new(),
+        }
+    }
+
     /// Lets time pass. `is_patient`: waits longer, until the promise holds.
-    fn wait(&mut self, millis: u64, is_patient: bool) -> Verdict {
+    pub(crate) fn wait(&mut self, millis: u64, is_patient: bool) -> Verdict {
         let end = self.cluster.millis() + millis;
         self.cluster.run(millis % STEP);
         while self.cluster.millis() < end || is_patient && !self.open.is_empty() {
@@ -200,7 +213,7 @@ impl Run {
         Ok(())
     }
 
-    fn inject(&mut self, fault: Fault) {
+    pub(crate) fn inject(&mut self, fault: Fault) {
         // Speakers learn of a change at different times.
         let is_change =
             matches!(fault, Fault::Allocate(..) | Fault::MovePods(..) | Fault::ReplacePods(..) | Fault::Share(..));
@@ -290,16 +303,7 @@ impl Run {
 }
 
 pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
-    let mut run = Run {
-        cluster: cluster(seed, bug),
-        repairs: Vec::new(),
-        open: BTreeMap::new(),
-        old_objects_at: None,
-        outage_at: None,
-        unmuted_at: [None; 2],
-        started_at: None,
-        lost_frames_at: BTreeMap::new(),
-    };
+    let mut run = Run::new(cluster(seed, bug));
     run.run().map_err(|breach| {
         let fronts: Vec<bool> = run.cluster.nodes.iter().map(|node| node.has_front).collect();
         let (log, open) = (run.cluster.log.join("\n"), &run.repairs);
@@ -317,14 +321,6 @@ fn random_faults_do_not_break_the_promise() {
     proptest!(ProptestConfig { cases: 8 * config().cases, ..config() }, |(seed: u64)| {
         random_faults(seed, Bug::None).map_err(TestCaseError::fail)?;
     });
-}
-
-/// The only node with the pods of both Services has lost its speaker, or its switch port drops frames.
-#[test]
-fn a_new_speaker_that_hears_no_node_serves_the_oldest_service_of_a_shared_vip() {
-    for seed in [902_198_097_029_953_610, 4_924_244_448_764_169_759, 5_175_939_262_099_650_226] {
-        random_faults(seed, Bug::None).unwrap_or_else(|log| panic!("{log}"));
-    }
 }
 
 /// A restart changes no route. A drained node first withdraws the routes that other nodes have, and leaves the others
