@@ -23,7 +23,7 @@ fn with_spare_node(seed: u64, bug: Bug) -> Cluster {
 /// Storm control at 30 broadcasts a second leaves room for clients. A node with a bad link both probes and replies.
 fn causes_no_storm(cluster: &Cluster, seconds: usize) -> Verdict {
     let to_all = cluster.traffic.at_bystander() / seconds;
-    let arp = cluster.traffic.peak_of_a_node(Kind::Arp);
+    let arp = cluster.traffic.peak_of_a_node(&[Kind::Arp]);
     if to_all > 25 || arp > 2 * ARP_LIMIT {
         return fail(cluster, &format!("{to_all} to all, {arp} ARP frames of one node in a second"));
     }

@@ -18,17 +18,18 @@ use ironlb_model::{
     Endpoints, EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Reducer, SpeakerReport, SplitMix64,
     Timestamp,
 };
-use ironlb_rules::{ConnectionDraining, PathChecks};
+use ironlb_rules::ConnectionDraining;
 
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;
 pub(crate) use self::frames::{CLUSTER, FRONT, Lan, gateway, lan_of};
 pub(crate) use self::router::RESTART_TIME;
 use self::router::Routes;
+use self::rules::RulesThread;
 use crate::network::Network;
 use crate::random::Random;
 use crate::site;
-use crate::traffic::Traffic;
+use crate::traffic::{Kind, Traffic};
 use crate::watcher::Watcher;
 
 /// What is wrong with every speaker, to show that the scenarios find it.
@@ -78,6 +79,8 @@ const BOOT_DELAY: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone)]
 enum Event {
     For(Pid, Message),
+    /// The thread of the rules wakes up.
+    Rules(Pid),
     Fault(Fault),
     SwitchCpu(u32),
     /// Kubernetes and the router do their periodic work.
@@ -124,11 +127,9 @@ pub(crate) struct Process {
     answers: BTreeSet<(Lan, IpAddr)>,
     valid_until: [Option<Timestamp>; 2],
     decision: Option<Arc<Decision>>,
-    /// The decision that its nftables rules follow.
-    rules: Option<Arc<Decision>>,
+    rules: RulesThread,
     pods: EndpointsMap,
     reducer: Reducer<Endpoints>,
-    path_checks: PathChecks,
     facts: LocalFacts,
     /// Set while it waits for the lock. True if it asks for it.
     taking: Option<bool>,
@@ -196,6 +197,8 @@ pub(crate) struct Cluster {
     /// The longest delay until a process runs, in milliseconds.
     pub(crate) schedule: u64,
     pub(crate) random: Random,
+    /// For the frames and timers of the rules, so that a further probe changes no other delay or loss.
+    rules_random: Random,
     queue: BTreeMap<(Timestamp, u64), Event>,
     sequence: u64,
     pub(crate) processes: Vec<Process>,
@@ -276,6 +279,7 @@ impl Cluster {
             front: Network::default(),
             schedule: 3,
             random: Random(SplitMix64::new(seed)),
+            rules_random: Random(SplitMix64::new(!seed)),
             queue: BTreeMap::new(),
             sequence: 0,
             processes: Vec::new(),
@@ -350,15 +354,20 @@ impl Cluster {
         let end = self.now + Duration::from_millis(millis);
         while let Some(first) = self.queue.first_entry().filter(|first| first.key().0 <= end) {
             let ((at, _), event) = first.remove_entry();
-            self.pass(at);
+            if matches!(event, Event::Rules(_)) {
+                // The watcher is slow, and the rules change no answer.
+                self.now = at;
+            } else {
+                self.pass(at);
+            }
             match event {
                 Event::For(pid, message) => self.deliver(pid, message),
+                Event::Rules(pid) => self.run_rules(pid),
                 Event::Fault(fault) => self.fault(fault),
                 Event::SwitchCpu(node) => self.switch_cpu(node),
                 Event::Tick => {
                     self.tick_kubernetes();
                     self.tick_router();
-                    (0..self.processes.len()).for_each(|pid| self.probe_paths(pid));
                     self.at(self.now + kubernetes::TICK, Event::Tick);
                 }
             }
@@ -394,8 +403,12 @@ impl Cluster {
     fn answers_until(&self, process: &Process, lan: Lan) -> Option<Timestamp> {
         let until = process.valid_until[lan].map(|until| self.global(process.node, until));
         let until = if self.bug == Bug::NoFence { Some(Timestamp::from_nanos(u64::MAX)) } else { until };
-        let is_frozen = process.is_stopped || self.is_paused(process.node) || self.node(process.node).waits_for_cpu;
-        if process.is_running && !is_frozen { until } else { None }
+        if process.is_running && !self.is_frozen(process) { until } else { None }
+    }
+
+    /// True if no thread of the process runs now.
+    fn is_frozen(&self, process: &Process) -> bool {
+        process.is_stopped || self.is_paused(process.node) || self.node(process.node).waits_for_cpu
     }
 
     /// The speakers of this node that run, the oldest first.
@@ -537,7 +550,9 @@ impl Cluster {
                 process.has_snapshot = true;
                 let snapshot = self.as_seen(node, snapshot);
                 let objects = Objects::new(&snapshot, &site::node_name(node), &mut self.processes[pid].reducer);
-                self.processes[pid].pods = objects.pods.clone();
+                if std::mem::replace(&mut self.processes[pid].pods, objects.pods.clone()) != objects.pods {
+                    self.update_rules(pid);
+                }
                 if self.processes[pid].decision.as_ref().is_some_and(|decision| decision.kept.is_some()) {
                     self.node_mut(node).kept_snapshot = Some(snapshot);
                 }
@@ -545,7 +560,7 @@ impl Cluster {
             }
             Message::Facts => {
                 let stale_since = process.facts.stale_since.filter(|_| self.bug != Bug::NeverStale);
-                let facts = LocalFacts { stale_since, ..process.facts.clone() };
+                let facts = LocalFacts { stale_since, last_contact: stale_since, ..process.facts.clone() };
                 self.input(pid, Input::Facts(facts));
             }
             Message::Interfaces => {
@@ -590,7 +605,9 @@ impl Cluster {
                 self.send_hello(node, frames::lan_at(&interface), &payload, &receivers);
             }
             Output::Probe(interface, probes) => {
-                probes.into_iter().for_each(|(address, to)| self.probe(pid, frames::lan_at(&interface), address, to));
+                for (address, to) in probes {
+                    self.probe(pid, frames::lan_at(&interface), address, to, Kind::Arp);
+                }
             }
             Output::Announce(interface, vips) => {
                 vips.into_iter()
@@ -605,12 +622,12 @@ impl Cluster {
                     (node.kept, node.kept_snapshot) = (kept, Some(Arc::new(snapshot)));
                 }
                 self.processes[pid].decision = Some(decision.into());
-                self.processes[pid].rules = self.processes[pid].decision.clone();
-                self.update_path_checks(pid);
+                self.update_rules(pid);
                 self.write_report(pid);
             }
             Output::CloseBgp { keeps_routes } => {
                 self.processes[pid].decision = None;
+                self.update_rules(pid);
                 self.close_session(pid, keeps_routes);
             }
             Output::TakeLock { .. } if self.bug == Bug::StaysInStandby && self.processes[pid].has_given_lock => {}
@@ -676,8 +693,7 @@ impl Cluster {
             decision: None,
             pods: kept_snapshot.as_ref().map(|kept| kept.endpoints.clone()).unwrap_or_default(),
             reducer: Reducer::default(),
-            rules: None,
-            path_checks: PathChecks::default(),
+            rules: RulesThread::new(self.draining),
             facts: LocalFacts {
                 gateways: self.default_gateways.clone(),
                 forwards: IpFamily::ALL.into(),

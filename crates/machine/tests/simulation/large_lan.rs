@@ -24,12 +24,14 @@ fn at_rest(nodes: u32, vips: u32, seed: u64) -> Cluster {
 
 fn print_costs(cluster: &Cluster, event: &str) {
     println!(
-        "{} nodes, {event}: {:.0} ms without an owner, {:.0} ms with two; in a second {} frames to all, {} ARP of a node",
+        "{} nodes, {event}: {:.0} ms without an owner, {:.0} ms with two; in a second {} frames to all, {} ARP of a node, \
+         {} with those of the rules",
         cluster.nodes.len(),
         cluster.watcher.longest_gap(0),
         cluster.watcher.longest_double(),
         cluster.traffic.peak_at_bystander(),
-        cluster.traffic.peak_of_a_node(Kind::Arp),
+        cluster.traffic.peak_of_a_node(&[Kind::Arp]),
+        cluster.traffic.peak_of_a_node(&[Kind::Arp, Kind::RulesArp]),
     );
 }
 
@@ -63,7 +65,7 @@ fn three_nodes_at_rest_send_about_one_frame_a_second() {
 fn a_hundred_nodes_are_quiet_and_survive_the_death_of_a_rack() {
     let mut cluster = at_rest(100, 200, 1);
     assert!(frames_in_a_minute(&mut cluster) <= 30 * 60);
-    assert!(cluster.traffic.peak_of_a_node(Kind::Hello) <= 60);
+    assert!(cluster.traffic.peak_of_a_node(&[Kind::Hello]) <= 60);
 
     cluster.fault(Fault::ControlPlane(false));
     (40..60).for_each(|node| cluster.fault(Fault::Power(node, false)));
@@ -115,7 +117,7 @@ fn one_faulty_node_has_the_same_limits_on_a_lan_of_any_size() {
             print_costs(&cluster, event);
             judge(&mut cluster, gap, double).unwrap();
             only_its_vips_moved(&cluster, &before, node).unwrap();
-            assert!(cluster.traffic.peak_of_a_node(Kind::Arp) <= ARP_LIMIT, "{nodes} nodes, {event}");
+            assert!(cluster.traffic.peak_of_a_node(&[Kind::Arp]) <= ARP_LIMIT, "{nodes} nodes, {event}");
         }
     }
 }

@@ -198,7 +198,7 @@ fn former_owners_send_hellos_for_as_long_as_they_are_in_a_ring() {
     cluster.run(30_000);
     assert!(cluster.owners().values().all(|owners| *owners == [site::node_name(0)].into()));
     assert_eq!((cluster.decision(0).report.members.len(), cluster.left.len()), (6, 0));
-    assert!(cluster.traffic.peak_of_a_node(Kind::Arp) <= ARP_LIMIT);
+    assert!(cluster.traffic.peak_of_a_node(&[Kind::Arp]) <= ARP_LIMIT);
 
     cluster.run(3_600_000);
     assert_eq!(cluster.left, (1..6).collect());

@@ -21,6 +21,11 @@ impl Random {
         all[usize::try_from(self.between(1, all.len() as u64) - 1).unwrap()].clone()
     }
 
+    /// True in `n` of a thousand calls. Draws no number for zero.
+    pub(crate) fn of_thousand(&mut self, n: u64) -> bool {
+        n > 0 && self.between(1, 1000) <= n
+    }
+
     /// Yes once in `n`.
     pub(crate) fn one_in(&mut self, n: u64) -> bool {
         self.0.next_u64().is_multiple_of(n)

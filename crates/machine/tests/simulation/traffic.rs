@@ -8,8 +8,10 @@ pub(crate) const ARP_LIMIT: usize = 15;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Hello,
-    /// An ARP probe, or the reply to one.
+    /// An ARP probe of membership or of conflict detection, or the reply to one.
     Arp,
+    /// The same for the ring and for pod failover. No scenario compares these with [`ARP_LIMIT`].
+    RulesArp,
     Announcement,
 }
 
@@ -37,10 +39,10 @@ impl Traffic {
         most_in_a_second(&received.map(|frame| frame.millis).collect::<Vec<_>>())
     }
 
-    /// The most frames of this kind that one node has sent in a second.
-    pub(crate) fn peak_of_a_node(&self, kind: Kind) -> usize {
+    /// The most frames of these kinds that one node has sent in a second.
+    pub(crate) fn peak_of_a_node(&self, kinds: &[Kind]) -> usize {
         let mut by_node: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
-        for frame in self.0.iter().filter(|frame| frame.kind == kind) {
+        for frame in self.0.iter().filter(|frame| kinds.contains(&frame.kind)) {
             by_node.entry(frame.from).or_default().push(frame.millis);
         }
         by_node.values().map(|times| most_in_a_second(times)).max().unwrap_or(0)

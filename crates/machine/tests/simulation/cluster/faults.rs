@@ -94,6 +94,7 @@ impl Cluster {
         inbox.sort_by_key(|message| matches!(message, Message::Timer));
         let late = self.up_to(self.schedule);
         inbox.into_iter().for_each(|message| self.at(self.now + late, Event::For(pid, message)));
+        self.wake_rules(pid, self.now);
     }
 
     /// Begins or ends a pause of a starved node.

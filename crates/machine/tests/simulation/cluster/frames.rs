@@ -120,12 +120,13 @@ impl Cluster {
         } else if !self.lan(lan).drops_unicast {
             hosts.extend(if to == OUTSIDER { Some(GATEWAY) } else { receiver });
         }
-        hosts.retain(|host| self.passes(lan, from, *host) && !self.is_lost(self.lan(lan).link_loss(from, *host)));
+        hosts.retain(|host| self.passes(lan, from, *host) && !self.is_lost(kind, self.lan(lan).link_loss(from, *host)));
         hosts
     }
 
-    fn is_lost(&mut self, of_thousand: u64) -> bool {
-        of_thousand > 0 && self.random.between(1, 1000) <= of_thousand
+    fn is_lost(&mut self, kind: Kind, of_thousand: u64) -> bool {
+        let random = if kind == Kind::RulesArp { &mut self.rules_random } else { &mut self.random };
+        random.of_thousand(of_thousand)
     }
 
     pub(super) fn send_hello(&mut self, from: u32, lan: Lan, payload: &[u8], receivers: &[MacAddr]) {
@@ -140,6 +141,7 @@ impl Cluster {
                 let process = &self.processes[pid];
                 if hosts.binary_search(&process.node).is_ok() && process.is_running && !is_dropped {
                     self.receive(pid, lan, Message::Hello(lan, payload.to_vec()));
+                    self.receive_for_rules(pid, lan, None);
                 }
             }
         }
@@ -161,7 +163,7 @@ impl Cluster {
     }
 
     /// The kernels of the probed hosts answer, whatever their processes do.
-    pub(super) fn probe(&mut self, pid: Pid, lan: Lan, probed: IpAddr, to: MacAddr) {
+    pub(super) fn probe(&mut self, pid: Pid, lan: Lan, probed: IpAddr, to: MacAddr, kind: Kind) {
         let from = self.processes[pid].node;
         let node = self.all().find(|node| address(*node, lan) == probed);
         if node.is_some() && self.bug == Bug::IgnoresKernels {
@@ -170,7 +172,7 @@ impl Cluster {
         if self.used.contains(&probed) {
             self.conflict_probes.push((self.millis(), from));
         }
-        let reached = self.transmit(from, lan, to, Kind::Arp);
+        let reached = self.transmit(from, lan, to, kind);
 
         let mut hosts: Vec<u32> = self.answering(lan, probed).collect();
         hosts.retain(|owner| self.lan(lan).drops_answers_of != Some(*owner));
@@ -180,22 +182,26 @@ impl Cluster {
         }
         hosts.retain(|host| reached.contains(host) && self.connects(lan, from, *host));
 
+        let answer = |cluster: &mut Self, source| match kind {
+            Kind::RulesArp => cluster.receive_for_rules(pid, lan, Some((probed, source))),
+            _ => cluster.receive(pid, lan, Message::Host(lan, probed, source)),
+        };
         for host in hosts {
             let source = if host == GATEWAY { OUTSIDER } else { self.mac(host, lan) };
             if host != GATEWAY {
-                self.traffic.0.push(Frame { millis: self.millis(), from: host, kind: Kind::Arp, reaches_all: false });
+                self.traffic.0.push(Frame { millis: self.millis(), from: host, kind, reaches_all: false });
             }
-            if !self.is_lost(self.lan(lan).link_loss(host, from)) {
-                self.receive(pid, lan, Message::Host(lan, probed, source));
+            if !self.is_lost(kind, self.lan(lan).link_loss(host, from)) {
+                answer(self, source);
             }
         }
         if self.lan(lan).has_proxy && self.passes(lan, GATEWAY, from) {
-            self.receive(pid, lan, Message::Host(lan, probed, PROXY));
+            answer(self, PROXY);
         }
     }
 
     fn receive(&mut self, pid: Pid, lan: Lan, frame: Message) {
-        if !self.is_lost(self.lan(lan).loss) {
+        if !self.random.of_thousand(self.lan(lan).loss) {
             let late = self.up_to(1) + self.up_to(self.schedule);
             let at = (self.now + late).max(self.processes[pid].last_frame_at);
             self.processes[pid].last_frame_at = at;
