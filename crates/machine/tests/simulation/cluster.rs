@@ -23,6 +23,7 @@ use ironlb_rules::ConnectionDraining;
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;
 pub(crate) use self::frames::{CLUSTER, FRONT, Lan, gateway, lan_of};
+pub(crate) use self::kubernetes::pod_on;
 pub(crate) use self::router::RESTART_TIME;
 use self::router::Routes;
 use self::rules::RulesThread;
@@ -69,6 +70,8 @@ pub(crate) enum Bug {
     TrustsOldReports,
     /// Does not know that routers keep the routes of a speaker that restarts.
     IgnoresKeptRoutes,
+    /// Keeps the table of pod failover when a plan has none.
+    AvoidsPodsForever,
 }
 
 pub(crate) type Pid = usize;
@@ -211,6 +214,8 @@ pub(crate) struct Cluster {
     pub(crate) summary_writes: usize,
     pub(crate) has_api_server: bool,
     pub(crate) has_router: bool,
+    /// True if [`Cluster::edit`] gives each pod an address, which pod failover needs.
+    pub(crate) has_pod_addresses: bool,
     pub(crate) draining: ConnectionDraining,
     pub(crate) default_gateways: BTreeSet<IpAddr>,
     /// The keys in the Secret.
@@ -288,6 +293,7 @@ impl Cluster {
             summary_writes: 0,
             has_api_server: true,
             has_router: true,
+            has_pod_addresses: false,
             draining: ConnectionDraining::Auto,
             default_gateways: [CLUSTER, FRONT].map(gateway).into(),
             secret: vec![key(1)],

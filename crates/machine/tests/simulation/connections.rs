@@ -11,13 +11,13 @@ use crate::site::{edit_eip, node_name, site, vip};
 
 const MINUTE: u64 = 60_000;
 
-fn started(nodes: u32, seed: u64) -> Cluster {
+pub(crate) fn started(nodes: u32, seed: u64) -> Cluster {
     let mut cluster = Cluster::new(nodes, 1, seed, Bug::None);
     cluster.run(6000);
     cluster
 }
 
-fn started_with_bgp(nodes: u32, seed: u64) -> Cluster {
+pub(crate) fn started_with_bgp(nodes: u32, seed: u64) -> Cluster {
     let mut site = site(nodes, 1);
     edit_eip(&mut site, |eip| eip.announcement = Announcement::Bgp);
     add_router(&mut site);
@@ -26,7 +26,7 @@ fn started_with_bgp(nodes: u32, seed: u64) -> Cluster {
     cluster
 }
 
-fn owner(cluster: &Cluster) -> u32 {
+pub(crate) fn owner(cluster: &Cluster) -> u32 {
     cluster.answering(CLUSTER, vip(0)).next().unwrap()
 }
 

@@ -15,6 +15,7 @@ mod keys;
 mod large_lan;
 mod lossy_links;
 mod network;
+mod pod_failover;
 mod promise;
 mod random;
 mod random_faults;

@@ -1,5 +1,5 @@
 //! Random faults in a cluster with two LANs and a router. Each breach of the promise (`promise.rs`) must end in its
-//! time.
+//! time, and pod failover must end after the last repair.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,6 +14,7 @@ use ironlb_model::{
 use proptest::prelude::*;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME};
+use crate::pod_failover::RETURNED;
 use crate::promise::{Past, breaches, later_service};
 use crate::random::Random;
 use crate::{Verdict, config, site};
@@ -49,6 +50,7 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
     add_router(&mut site);
     let mut cluster = Cluster::of(site, seed, bug);
     cluster.watch_every = Duration::MAX;
+    cluster.has_pod_addresses = true;
     for node in cluster.all() {
         cluster.node_mut(node).has_front = node == 0 || !random.one_in(4);
     }
@@ -298,7 +300,20 @@ impl Run {
             let (millis, is_patient) = (self.cluster.random.between(0, longest), !self.cluster.random.one_in(3));
             self.wait(millis, is_patient)?;
         }
-        self.wait(10_000, true)
+        self.wait(10_000, true)?;
+        self.wait_until_no_pod_is_avoided()
+    }
+
+    fn wait_until_no_pod_is_avoided(&mut self) -> Verdict {
+        let end = self.cluster.millis() + RETURNED;
+        while let Some(node) = self.cluster.avoiding().pop() {
+            if self.cluster.millis() >= end {
+                let ports = Vec::from_iter(self.cluster.failover_ports(node));
+                return Err(format!("n{node} still avoids pods: {ports:?}"));
+            }
+            self.cluster.run(STEP);
+        }
+        Ok(())
     }
 }
 
@@ -375,4 +390,11 @@ fn random_faults_find_half_dead_nodes() {
         let mut seeds = (0..300).filter(|seed| cluster(*seed, bug).nodes.len() <= 3);
         assert!(seeds.any(is_found), "{bug:?} is not found");
     }
+}
+
+#[test]
+fn random_faults_find_avoidance_that_never_ends() {
+    let is_found =
+        |seed| random_faults(seed, Bug::AvoidsPodsForever).is_err_and(|log| log.contains("still avoids pods"));
+    assert!((0..20).any(is_found));
 }

@@ -1,10 +1,11 @@
 //! The API server with its watches, and the controllers that notice silent nodes and speakers.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::Snapshot;
-use ironlb_model::{Endpoint, Endpoints};
+use ironlb_model::{Endpoint, Endpoints, PodAddress, Port, SliceTargets, Transport};
 
 use super::{Bug, CLUSTER, Cluster, Event, Message, Pid};
 use crate::network::GATEWAY;
@@ -19,6 +20,22 @@ const STALE_AFTER: Duration = Duration::from_secs(10);
 /// Kubernetes marks a silent node NotReady, and the controller lets the report of a silent speaker expire.
 const NOT_READY_AFTER: Duration = Duration::from_secs(50);
 const EXPIRES_AFTER: Duration = Duration::from_secs(30);
+
+const POD_PORT: Port = Port { transport: Transport::Tcp, number: 8080 };
+
+/// The pods of a node share one address in 172.20.0.0/16, because pod failover judges them together.
+pub(crate) fn pod_on(node: u32) -> SocketAddr {
+    (Ipv4Addr::from(0xac14_0001 + node), POD_PORT.number).into()
+}
+
+fn with_pod_addresses(endpoints: Endpoints) -> Endpoints {
+    let pods = endpoints.all().iter().map(|one| {
+        let node = one.node.as_ref().unwrap().as_str()[1..].parse().unwrap();
+        PodAddress { address: pod_on(node).ip(), node: one.node.clone(), ready: one.ready }
+    });
+    let slice = SliceTargets { ports: [("".into(), POD_PORT)].into_iter().collect(), pods: pods.collect() };
+    endpoints.with_targets([Arc::new(slice)].into_iter().collect())
+}
 
 impl Cluster {
     pub(crate) fn reaches_api_server(&self, node: u32) -> bool {
@@ -36,7 +53,9 @@ impl Cluster {
                 serving: is_ready(one),
                 ..one.clone()
             });
-            site.endpoints.insert(id.clone(), Arc::new(Endpoints::new(all.collect())));
+            let endpoints = Endpoints::new(all.collect());
+            let endpoints = if self.has_pod_addresses { with_pod_addresses(endpoints) } else { endpoints };
+            site.endpoints.insert(id.clone(), Arc::new(endpoints));
         }
         self.has_changed = false;
         for pid in 0..self.processes.len() {

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_machine::LocalFacts;
-use ironlb_model::{Hop, IpFamily, MacAddr, PathProbe, ProbeTag, RoutingNumbers, Rules, Timestamp};
+use ironlb_model::{FailoverPort, Hop, IpFamily, MacAddr, PathProbe, ProbeTag, RoutingNumbers, Rules, Timestamp};
 use ironlb_rules::{
     Accepted, ConnectionDraining, Facts, Frame, Input, Output, ProxyMode, ProxySettings, RuleSettings, RulesMachine,
     Sockets,
 };
 
 use super::frames::{address, interface_name, lan_at};
-use super::{CLUSTER, Cluster, Event, FRONT, Lan, Message, Pid, Process};
+use super::{Bug, CLUSTER, Cluster, Event, FRONT, Lan, Message, Pid, Process};
 use crate::traffic::Kind;
 
 /// The defaults of kube-proxy.
@@ -77,6 +77,17 @@ impl Cluster {
         let newest_first = self.running(node).into_iter().rev();
         let mut hops = newest_first.flat_map(|pid| &self.processes[pid].rules.loaded.hops).flatten();
         hops.find(|(of, _)| *of == vip).map(|(_, hop)| *hop)
+    }
+
+    /// The ports in the tables of pod failover on this node.
+    pub(crate) fn failover_ports(&self, node: u32) -> impl Iterator<Item = &FailoverPort> {
+        let tables = self.running(node).into_iter().flat_map(|pid| &self.processes[pid].rules.loaded.pod_failover);
+        tables.flat_map(|table| &table.ports)
+    }
+
+    /// The nodes that have a table of pod failover.
+    pub(crate) fn avoiding(&self) -> Vec<u32> {
+        self.all().filter(|node| self.failover_ports(*node).next().is_some()).collect()
     }
 
     pub(crate) fn edit_facts(&mut self, node: u32, change: impl Fn(&mut LocalFacts)) {
@@ -148,7 +159,9 @@ impl Cluster {
         let rules = &mut self.processes[pid].rules;
         match output {
             Output::Load(plan) => {
-                rules.loaded = plan.rules.get(&IpFamily::V4).cloned().unwrap_or_default();
+                let new = plan.rules.get(&IpFamily::V4).cloned().unwrap_or_default();
+                let kept = rules.loaded.pod_failover.take().filter(|_| self.bug == Bug::AvoidsPodsForever);
+                rules.loaded = Rules { pod_failover: new.pod_failover.or(kept), ..new };
                 let accepted = Accepted::all_of(&plan);
                 return Some(Input::Loaded(plan, accepted));
             }
