@@ -8,8 +8,9 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cluster::Kubeconfig;
-use crate::output::{Output, Screen, Tone};
+use crate::output::{Output, Screen};
 use crate::table::Table;
+use crate::tone::Tone;
 
 /// The end of a session is shown for this many seconds. The alert for sessions that flap looks back as far.
 const RECENT: i64 = 600;

@@ -24,6 +24,7 @@ mod rebalance;
 mod report;
 mod status;
 mod table;
+mod tone;
 
 use std::process::ExitCode;
 

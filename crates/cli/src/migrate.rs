@@ -19,8 +19,9 @@ use serde_json::Value;
 use crate::cluster::Connection;
 use crate::docs::help_footer;
 use crate::facts::ClusterFacts;
-use crate::output::{Screen, Tone, escaped, print};
+use crate::output::{Screen, escaped, print};
 use crate::table::Table;
+use crate::tone::Tone;
 
 /// The file with the addresses before the migration.
 const RECORD: &str = "addresses.txt";

@@ -4,14 +4,13 @@
 use std::fmt::{self, Write as _};
 use std::io::{self, Write as _};
 
-use anstyle::{AnsiColor, Style};
 pub(crate) use ironlb_diagnose::escaped;
 use ironlb_diagnose::needs_escape;
-use ironlb_model::Severity;
 use serde_json::Value;
 
 use crate::docs::with_links;
 use crate::table::Table;
+use crate::tone::Tone;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Output {
@@ -36,40 +35,6 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
     match anstream::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written,
-    }
-}
-
-/// The meaning of a line. It decides the color, and the words of the line say the same.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tone {
-    Plain,
-    Heading,
-    Good,
-    Warning,
-    Bad,
-}
-
-impl Tone {
-    pub(crate) fn good_if(is_good: bool) -> Self {
-        if is_good { Self::Good } else { Self::Bad }
-    }
-
-    pub(crate) fn of(severity: Severity) -> Self {
-        match severity {
-            Severity::Error => Self::Bad,
-            Severity::Unknown | Severity::Warning => Self::Warning,
-            Severity::Info => Self::Good,
-        }
-    }
-
-    fn style(self) -> Style {
-        match self {
-            Self::Plain => Style::new(),
-            Self::Heading => Style::new().bold(),
-            Self::Good => AnsiColor::Green.on_default(),
-            Self::Warning => AnsiColor::Yellow.on_default(),
-            Self::Bad => AnsiColor::Red.on_default(),
-        }
     }
 }
 

@@ -15,8 +15,9 @@ use ironlb_model::{NodeName, Snapshot};
 use kube::Client;
 
 use crate::cluster::{Connection, Running};
-use crate::output::{Screen, Tone};
+use crate::output::Screen;
 use crate::table::Table;
+use crate::tone::Tone;
 
 /// The longest wait until the speakers report the new owners. Chosen: they write their reports every 2 s.
 const MOVED_WITHIN: Duration = Duration::from_mins(1);

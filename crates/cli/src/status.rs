@@ -23,8 +23,9 @@ use tokio::time::Instant;
 use crate::cluster::{Connection, Running};
 use crate::doctor::{Findings, examine};
 use crate::facts::ClusterFacts;
-use crate::output::{Output, Screen, Tone, escaped};
+use crate::output::{Output, Screen, escaped};
 use crate::table::Table;
+use crate::tone::Tone;
 
 /// How many Services each list has. Chosen, because a screen has some forty lines, and most Services have the same
 /// reason.

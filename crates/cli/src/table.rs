@@ -1,6 +1,8 @@
 //! Columns as kubectl prints them: left-aligned, three spaces between, no lines.
 
-use crate::output::{Tone, escaped};
+use ironlb_diagnose::escaped;
+
+use crate::tone::Tone;
 
 /// A longer cell does not widen its column. Chosen: a Service's namespace and name have at most 127 characters.
 const MAX_WIDTH: usize = 127;

@@ -6,7 +6,8 @@ use ironlb_diagnose::{MAX_NAMED, ObjectFinding, Untested, counted};
 use ironlb_model::{Reason, Severity};
 use serde_json::{Value, json};
 
-use crate::output::{Screen, Tone};
+use crate::output::Screen;
+use crate::tone::Tone;
 
 /// The exit code if something could not be checked and no error was found. 2 is a wrong command line.
 const NOT_KNOWN: u8 = 3;

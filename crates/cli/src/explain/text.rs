@@ -7,8 +7,9 @@ use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, Endpoints, IngressAddress, IpFamily, NodeName, Part, Reason};
 
 use crate::explain::{Page, next, words};
-use crate::output::{Screen, Tone};
+use crate::output::Screen;
 use crate::table::Table;
+use crate::tone::Tone;
 
 /// How many nodes each list has. Chosen, because a screen has some forty lines, and most nodes have the same reason.
 const MAX_NODES: usize = 10;
