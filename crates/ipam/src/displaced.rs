@@ -9,37 +9,12 @@ use std::iter::successors;
 use std::net::IpAddr;
 
 use ironlb_model::well_known::annotation::ADDRESSES;
-use ironlb_model::{ConflictDetection, EipIndex, IpFamily, Pools, RequestSource, Service, predecessor};
+use ironlb_model::{EipIndex, IpFamily, RequestSource, Service, predecessor};
 
 use crate::allocation::Allocation;
-use crate::cause::RefusalCause;
-use crate::keep::Need;
-use crate::overlay::Overlay;
+use crate::keep::{Need, displacement_cause};
 use crate::taken::is_buggy;
 use crate::verdict::{ServiceVerdict, Vip};
-
-/// Why the user should replace this held address. `None` if nothing is wrong with it.
-pub(crate) fn cause(
-    address: IpAddr,
-    eip: Option<EipIndex>,
-    pools: &Pools<'_>,
-    overlay: &Overlay,
-) -> Option<RefusalCause> {
-    let Some(eip) = eip else { return Some(RefusalCause::PoolMissing { address }) };
-    let eip = pools.eip(eip);
-    if !eip.spans(address) {
-        return Some(RefusalCause::HeldOutsideEip { address, eip: eip.name.clone() });
-    }
-    if eip.conflict_detection != ConflictDetection::Disabled
-        && let Some(conflict) = overlay.conflicts.get(&address)
-    {
-        return Some(RefusalCause::HeldInConflict { address, mac: conflict.mac });
-    }
-    if !eip.pool.contains(address) {
-        return Some(RefusalCause::HeldExcluded { address, eip: eip.name.clone() });
-    }
-    None
-}
 
 /// Sets the advice of the Services at the positions `displaced`. It blocks the suggested addresses, so it comes last.
 ///
@@ -70,7 +45,7 @@ impl<'a> Suggestions<'a> {
         let mut exhausted_family = None;
         for vip in vips.iter().filter(|vip| !vip.is_new) {
             let eip = pools.eip_of(vip.address, &service.id);
-            if cause(vip.address, eip, pools, overlay).is_none() {
+            if displacement_cause(vip.address, eip, pools, overlay).is_none() {
                 continue;
             }
             let family = IpFamily::of(vip.address);

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipName, IpFamily, OptIn, Reason, Service, ServiceId, ShortVec, Snapshot};
+use ironlb_model::{
+    ConflictDetection, EipIndex, EipName, IpFamily, OptIn, Pools, Reason, Service, ServiceId, ShortVec, Snapshot,
+};
 
 use crate::allocatable::AllocatablePools;
 use crate::cause::{OtherService, RefusalCause};
-use crate::displaced;
 use crate::overlay::Overlay;
 use crate::requested::{has_changed_eip, names, wanted_families};
 use crate::reserved::Reserved;
@@ -149,7 +150,7 @@ fn released_on_leaving(service: &Service, view: &View<'_>) -> Vec<IpAddr> {
 impl Draft<'_> {
     fn hold(&mut self, address: IpAddr, view: &View<'_>) {
         let eip = view.pools.eip_of(address, &self.service.id);
-        if let Some(cause) = displaced::cause(address, eip, view.pools, view.overlay) {
+        if let Some(cause) = displacement_cause(address, eip, view.pools, view.overlay) {
             self.displaced.push(cause);
         }
 
@@ -455,6 +456,29 @@ fn is_in_named_eip(service: &Service, address: IpAddr, view: &View<'_>) -> bool 
         eip.spans(address)
             || eip.status.used.get(&address).is_some_and(|holders| holders.binary_search(&service.id).is_ok())
     })
+}
+
+/// Why the user should replace this held address. `None` if nothing is wrong with it.
+pub(crate) fn displacement_cause(
+    address: IpAddr,
+    eip: Option<EipIndex>,
+    pools: &Pools<'_>,
+    overlay: &Overlay,
+) -> Option<RefusalCause> {
+    let Some(eip) = eip else { return Some(RefusalCause::PoolMissing { address }) };
+    let eip = pools.eip(eip);
+    if !eip.spans(address) {
+        return Some(RefusalCause::HeldOutsideEip { address, eip: eip.name.clone() });
+    }
+    if eip.conflict_detection != ConflictDetection::Disabled
+        && let Some(conflict) = overlay.conflicts.get(&address)
+    {
+        return Some(RefusalCause::HeldInConflict { address, mac: conflict.mac });
+    }
+    if !eip.pool.contains(address) {
+        return Some(RefusalCause::HeldExcluded { address, eip: eip.name.clone() });
+    }
+    None
 }
 
 #[cfg(test)]
