@@ -17,7 +17,6 @@ use ironlb_model::{
 use crate::allocation::Allocation;
 use crate::cause::RefusalCause;
 use crate::keep::{Need, refusal_if_served_by_other};
-use crate::plan::Plan;
 use crate::sharers::has_reason;
 use crate::verdict::{ServiceVerdict, Verdict};
 
@@ -35,7 +34,7 @@ const WAS_IN_EIP: [Reason; 6] = [
 /// Chosen: `kubectl apply` and GitOps tools write hundreds of objects in this time.
 const MOVES_AFTER: Duration = Duration::from_secs(20);
 
-/// When each address of [`Plan::corrections`] may move. For a new leader, the wait begins again.
+/// When each address of [`crate::Plan::corrections`] may move. For a new leader, the wait begins again.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CorrectionWaits(BTreeMap<IpAddr, Timestamp>);
 
@@ -46,18 +45,18 @@ impl CorrectionWaits {
         self.0.iter().filter(|(_, end)| **end <= now).map(|(address, _)| *address).collect()
     }
 
-    /// Begins the new waits of this plan, and forgets the others. Returns the time at which the next one ends.
-    pub fn start_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
-        self.0.retain(|address, _| plan.corrections.contains_key(address));
-        for address in plan.corrections.keys() {
+    /// Begins a wait for each new correction, and forgets the others. Returns the time at which the next one ends.
+    pub fn start_waits(&mut self, corrections: &BTreeMap<IpAddr, EipName>, now: Timestamp) -> Option<Timestamp> {
+        self.0.retain(|address, _| corrections.contains_key(address));
+        for address in corrections.keys() {
             self.0.entry(*address).or_insert(now + MOVES_AFTER);
         }
         self.0.values().copied().filter(|end| *end > now).min()
     }
 }
 
-/// Replaces the addresses that have left a corrected range, and returns [`Plan::corrections`]. `displaced` has positions
-/// in `services`.
+/// Replaces the addresses that have left a corrected range, and returns [`crate::Plan::corrections`]. `displaced` has
+/// positions in `services`.
 pub(crate) fn move_addresses(
     allocation: &mut Allocation<'_>,
     services: &mut [ServiceVerdict],

@@ -195,7 +195,10 @@ impl Memory {
 
     /// Records which Services wait for an Eip with their old address. Returns the time at which the next wait ends.
     pub(crate) fn track_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
-        [self.restores.start_waits(plan, now), self.corrections.start_waits(plan, now)].into_iter().flatten().min()
+        [self.restores.start_waits(plan, now), self.corrections.start_waits(&plan.corrections, now)]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Error if this object must not be written now. The time is the end of the wait; none if a write of the object is
