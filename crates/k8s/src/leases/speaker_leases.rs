@@ -1,5 +1,5 @@
-//! The Leases by which speakers show that they run. A speaker renews its own, and the leader marks the report of a
-//! silent speaker as expired. `silence.rs` has the rules, and `docs/design/speaker-leases.md` the reasons.
+//! The Leases by which speakers show that they run. A speaker renews its own, and an observer lists them all.
+//! `silence.rs` has the rules, and `docs/design/speaker-leases.md` the reasons.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -23,14 +23,12 @@ use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
 use tracing::{debug, info, warn};
 
 use crate::client::{WatchError, answered};
-use crate::leases::leadership::Leadership;
 use crate::leases::silence::{EXPIRES_AFTER, LIST_INTERVAL, Leases, RENEW_INTERVAL, Renewal, Silence, lease_name};
-use crate::stores::Stores;
 use crate::sync::{Signal, locked, send_if_changed};
 use crate::watch::kind::{Kind, Summaries};
 use crate::watch::store::Store;
+use crate::write::SPEAKER_MANAGER;
 use crate::write::outcome::{Outcome, described, outcome_of_request};
-use crate::write::{SPEAKER_MANAGER, Writer};
 
 /// The first and the longest pause after a failed renewal. Jitter adds up to as much again. Chosen: several attempts
 /// fit into the time before the report expires.
@@ -129,23 +127,23 @@ fn leases_of(namespace: &str) -> Request {
 }
 
 /// Lists the Leases periodically. A watch would not show whether the API server could be read all the time.
-struct Observer {
+pub(super) struct Observer {
     client: Client,
     namespace: String,
     ticks: Interval,
-    silence: Silence,
+    pub(super) silence: Silence,
     was_refused: bool,
 }
 
 impl Observer {
-    fn new(client: Client, namespace: String) -> Self {
+    pub(super) fn new(client: Client, namespace: String) -> Self {
         let mut ticks = interval(LIST_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self { client, namespace, ticks, silence: Silence::default(), was_refused: false }
     }
 
     /// Waits for the next list that succeeds, and passes it to `silence`.
-    async fn observe(&mut self, ready_nodes: impl Fn() -> BTreeSet<NodeName>) {
+    pub(super) async fn observe(&mut self, ready_nodes: impl Fn() -> BTreeSet<NodeName>) {
         loop {
             self.ticks.tick().await;
             match self.list().await {
@@ -199,67 +197,8 @@ impl Observer {
     }
 }
 
-fn ready_nodes<K: Kind<Key = NodeName, Value: Reported>>(reports: &Store<K>) -> BTreeSet<NodeName> {
+pub(super) fn ready_nodes<K: Kind<Key = NodeName, Value: Reported>>(reports: &Store<K>) -> BTreeSet<NodeName> {
     reports.objects().into_iter().filter(|(_, report)| report.is_ready()).map(|(node, _)| node).collect()
-}
-
-/// The nodes that are ready according to their Speaker or their summary.
-fn nodes_with_ready_report(stores: &Stores) -> BTreeSet<NodeName> {
-    let mut nodes = ready_nodes(&stores.speakers);
-    nodes.extend(ready_nodes(&stores.summaries));
-    nodes
-}
-
-/// The expired summaries whose Speaker was deleted, by the controller or by an administrator.
-fn orphaned_summaries(stores: &Stores) -> Vec<NodeName> {
-    let expired = stores.summaries.objects().into_iter().filter(|(_, summary)| !summary.ready);
-    expired.map(|(node, _)| node).filter(|node| stores.speakers.get(node).is_none()).collect()
-}
-
-/// Marks the reports of silent speakers as expired while this replica leads. A standby observes too, so a new leader
-/// does not wait again.
-pub async fn expire_reports(
-    client: Client,
-    namespace: String,
-    stores: Arc<Stores>,
-    leadership: Leadership,
-) -> Infallible {
-    let writer = Writer::new(client.clone());
-    let mut observer = Observer::new(client, namespace);
-    loop {
-        observer.observe(|| nodes_with_ready_report(&stores)).await;
-        // The writes must not delay the next list, because a gap between two lists looks like an outage.
-        let next_list = now() + LIST_INTERVAL;
-        let may_write = || leadership.leads(now()) && stores.out_of_date_since().is_none() && now() < next_list;
-
-        for node in observer.silence.silent() {
-            if !may_write() {
-                break;
-            }
-            expire_report(&writer, &node, &mut observer.silence).await;
-        }
-
-        for node in orphaned_summaries(&stores) {
-            if !may_write() {
-                break;
-            }
-            let outcome = writer.delete_summary(&node).await;
-            debug!(%node, outcome = outcome.category(), "deleting the summary of a deleted Speaker");
-        }
-    }
-}
-
-async fn expire_report(writer: &Writer, node: &NodeName, silence: &mut Silence) {
-    match writer.expire_speaker(node).await {
-        Outcome::Written { .. } => {
-            warn!(%node, "the speaker on this node has stopped renewing its Lease; its report has expired");
-            silence.forget(node);
-        }
-        outcome => {
-            let error = described(&outcome);
-            info!(%node, error, "cannot mark an unresponsive speaker's report as expired; trying again");
-        }
-    }
 }
 
 /// The speakers that a cordoned, drained or booting node finds silent itself. Such a node withholds routes because of
