@@ -4,13 +4,37 @@
 //! while the watch lags behind.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Condition, Event, ObjectRef, ResourceVersion, ServiceId, Snapshot, Timestamp};
+use ironlb_model::{Condition, Event, ObjectRef, ResourceVersion, Service, ServiceId, Snapshot, Timestamp, fnv};
 
 use crate::action::ActionId;
-use crate::memory::Aim;
+
+/// The kind of a write that changes the addresses of a Service.
+const ADDRESSES: &str = "Addresses";
+
+/// What a write makes of an object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Aim {
+    /// [`ADDRESSES`], or the [`category`](crate::Action::category) of the action.
+    pub(crate) kind: &'static str,
+    /// A hash, because the controller may write 10,000 Services in a minute.
+    hash: u64,
+}
+
+impl Aim {
+    pub(crate) fn new(kind: &'static str, wanted: &impl Debug) -> Self {
+        Self { kind, hash: fnv(format!("{wanted:?}").bytes()) }
+    }
+
+    /// The Service should have these addresses. A Service that was created again has another uid, so its writes repeat
+    /// none.
+    pub(crate) fn addresses(service: &Service, addresses: &[IpAddr]) -> Self {
+        Self::new(ADDRESSES, &(&service.uid, addresses))
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteState {

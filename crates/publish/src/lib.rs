@@ -26,8 +26,8 @@ mod sessions;
 mod step;
 
 pub use action::{Action, ActionId, Planned};
-pub use in_flight::{InFlight, Write, WriteState};
-pub use memory::{Aim, Limits, Memory, Retry};
+pub use in_flight::{Aim, InFlight, Write, WriteState};
+pub use memory::{Limits, Memory, Retry};
 pub use step::{Step, step};
 
 #[cfg(test)]

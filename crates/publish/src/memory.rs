@@ -17,13 +17,12 @@ use ironlb_model::{
     WriteOutcome,
 };
 pub use retries::Retry;
-pub use rewrites::Aim;
 use rewrites::Rewrites;
 use warnings::Warnings;
 
 use crate::action::ActionId;
 use crate::eip;
-use crate::in_flight::{InFlight, Write, WriteState};
+use crate::in_flight::{Aim, InFlight, Write, WriteState};
 use crate::sessions::KnownSessions;
 
 /// A write without a clear outcome is reported at this attempt. Chosen: a restart of the API server fails fewer, and a

@@ -15,8 +15,8 @@ use ironlb_model::{
 use crate::action::{Action, Planned};
 use crate::condition::{are_shown, replacement};
 use crate::eip;
-use crate::in_flight::Write;
-use crate::memory::{Aim, Memory};
+use crate::in_flight::{Aim, Write};
+use crate::memory::Memory;
 use crate::service::{ServiceProjection, only_lacks_report, patch_service, project};
 
 /// After a write of this size, the status of the Eip is not written for a second. Chosen: a full pool of 10,000 long

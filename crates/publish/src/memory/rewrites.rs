@@ -4,13 +4,12 @@
 //! delayed. The wait doubles, so it is about as long as the other controller has kept on.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{ObjectRef, Service, Snapshot, Timestamp, fnv};
+use ironlb_model::{ObjectRef, Service, Snapshot, Timestamp};
 
-use crate::in_flight::Write;
+use crate::in_flight::{Aim, Write};
 
 /// So many repetitions do not wait. Chosen: k3s ServiceLB clears a status about twice for each pod of a rolling update,
 /// and clients fail during a wait.
@@ -22,30 +21,6 @@ const LONGEST: Duration = Duration::from_mins(10);
 /// A write is forgotten if no repetition follows within this time after its wait. Chosen: slower controllers cause no
 /// load, and a wait would only leave the Service without its address for longer.
 const FORGET_AFTER: Duration = Duration::from_secs(20);
-
-/// The kind of a write that changes the addresses of a Service.
-const ADDRESSES: &str = "Addresses";
-
-/// What a write makes of an object.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Aim {
-    /// [`ADDRESSES`], or the [`category`](crate::Action::category) of the action.
-    kind: &'static str,
-    /// A hash, because the controller may write 10,000 Services in a minute.
-    hash: u64,
-}
-
-impl Aim {
-    pub(crate) fn new(kind: &'static str, wanted: &impl Debug) -> Self {
-        Self { kind, hash: fnv(format!("{wanted:?}").bytes()) }
-    }
-
-    /// The Service should have these addresses. A Service that was created again has another uid, so its writes repeat
-    /// none.
-    pub(crate) fn addresses(service: &Service, addresses: &[IpAddr]) -> Self {
-        Self::new(ADDRESSES, &(&service.uid, addresses))
-    }
-}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct LastWrite {
