@@ -7,7 +7,9 @@ use std::net::IpAddr;
 use ironlb_model::{Allocated, EipName, IpFamily, Record};
 use serde::{Deserialize, Serialize};
 
-use crate::service::MAX_REQUEST;
+/// ironlb reads this many bytes of a request. Each decision reads the request again, and an annotation may have 256
+/// KiB. Chosen: the names of four Eips fit.
+pub(crate) const MAX_REQUEST: usize = 1024;
 
 /// A longer text is treated as no record, because each decision reads the record. Two requests fit, even if JSON
 /// escapes each byte with six.

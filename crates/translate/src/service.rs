@@ -17,10 +17,6 @@ use crate::problems::Problems;
 use crate::quote::quoted;
 use crate::{metadata, record};
 
-/// ironlb reads this many bytes of a request. Each decision reads the request again, and an annotation may have 256
-/// KiB. Chosen: the names of four Eips fit.
-pub(crate) const MAX_REQUEST: usize = 1024;
-
 /// ironlb reads this many source ranges of each family. Later ones get no answer to `ping`. Chosen: several times the
 /// ranges of a large CDN.
 const MAX_SOURCE_RANGES: usize = 128;

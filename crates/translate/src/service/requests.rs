@@ -7,8 +7,9 @@ use ironlb_model::{IpFamily, Record, Request, RequestDetails, RequestSource, Ser
 use k8s_openapi::api::core::v1::ServiceSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{MAX_REQUEST, cut, eip_name};
+use super::{cut, eip_name};
 use crate::problems::Problems;
+use crate::record::MAX_REQUEST;
 use crate::record::has_room_for;
 use crate::{metadata, requested};
 
