@@ -2,15 +2,17 @@
 //! and a peer that is wanted always has something under way.
 #![no_main]
 
-#[path = "../../crates/bgp-proto/src/peer/properties/driver.rs"]
+#[path = "../../crates/bgp-proto/src/peer/tests/properties/driver.rs"]
 mod driver;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_bgp_proto::codec::{Notification, RefreshKind, RouteRefresh, keepalive, split};
-use ironlb_bgp_proto::{BfdState, BfdUse, Config, ConnectionId, Input, Output, OwnAddresses, Peer, RestartConfig, RouterId, State, Stop};
-use ironlb_model::{Asn, NextHop, RouteAttributes, RouteKey, Routes, Prefix, Timestamp};
+use ironlb_bgp_proto::{
+    BfdState, BfdUse, Config, ConnectionId, Input, Output, OwnAddresses, Peer, RestartConfig, RouterId, State, Stop,
+};
+use ironlb_model::{Asn, NextHop, Prefix, RouteAttributes, RouteKey, Routes, Timestamp};
 use libfuzzer_sys::fuzz_target;
 
 use driver::Driver;

@@ -131,6 +131,4 @@ fn policy_of(snapshot: &Snapshot) -> Result<Option<Arc<Policy>>, WithholdCause> 
 }
 
 #[cfg(test)]
-mod properties;
-#[cfg(test)]
 mod tests;

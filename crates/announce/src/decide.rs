@@ -146,6 +146,4 @@ fn next_change(snapshot: &Snapshot, view: &LocalView, memory: &Memory, now: Time
 }
 
 #[cfg(test)]
-mod properties;
-#[cfg(test)]
 mod tests;

@@ -426,6 +426,4 @@ impl Session {
 }
 
 #[cfg(test)]
-mod properties;
-#[cfg(test)]
 mod tests;

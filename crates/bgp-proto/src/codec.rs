@@ -31,6 +31,4 @@ pub(crate) use update::{Fault, UpdateError};
 pub use update::{Inspected, UpdateContext, inspect};
 
 #[cfg(test)]
-mod other_codec;
-#[cfg(test)]
-mod properties;
+mod tests;

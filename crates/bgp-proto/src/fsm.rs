@@ -463,4 +463,4 @@ fn stop_notification(stop: &Stop) -> Option<Notification> {
 }
 
 #[cfg(test)]
-mod table;
+mod tests;

@@ -542,10 +542,4 @@ fn counts_as_failure(reason: &DownReason) -> bool {
 }
 
 #[cfg(test)]
-mod properties;
-#[cfg(test)]
-mod simulation;
-#[cfg(test)]
-pub(crate) mod test_peer;
-#[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -453,6 +453,4 @@ fn longest_prefix(family: IpFamily) -> ironlb_model::Prefix {
 }
 
 #[cfg(test)]
-mod model_peer;
-#[cfg(test)]
-mod properties;
+mod tests;

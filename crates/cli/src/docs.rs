@@ -34,7 +34,7 @@ mod tests {
 
     use super::*;
     use crate::Cli;
-    use crate::named::repository;
+    use crate::tests::documented_names::repository;
 
     #[test]
     fn only_pages_become_links() {

@@ -52,6 +52,4 @@ pub(crate) fn examine(facts: &ClusterFacts) -> Findings {
 }
 
 #[cfg(test)]
-mod agreement;
-#[cfg(test)]
 mod tests;

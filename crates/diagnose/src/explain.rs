@@ -139,6 +139,4 @@ fn before_reboot(snapshot: &Snapshot, vip: &Vip, announcers: &Announcers<'_>) ->
 }
 
 #[cfg(test)]
-mod properties;
-#[cfg(test)]
 mod tests;

@@ -21,7 +21,8 @@ use crate::{corrected, displaced, external_ips};
 pub struct Plan {
     /// In the order of namespace and name.
     pub services: Vec<ServiceVerdict>,
-    /// The addresses that have left a corrected range, and move when they are in [`Overlay::settled`]. Each has its Eip.
+    /// The addresses that have left a corrected range, and move when they are in [`Overlay::settled`]. Each has its
+    /// Eip.
     pub corrections: BTreeMap<IpAddr, EipName>,
 }
 
@@ -195,7 +196,5 @@ fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterat
     verdict.vips.sort_by_key(|vip| if vip.is_new { (true, place(vip)) } else { (false, None) });
 }
 
-#[cfg(test)]
-pub(crate) mod properties;
 #[cfg(test)]
 mod tests;

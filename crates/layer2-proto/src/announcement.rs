@@ -128,6 +128,4 @@ impl Schedule {
 }
 
 #[cfg(test)]
-mod properties;
-#[cfg(test)]
 mod tests;

@@ -446,6 +446,4 @@ impl Responder {
 }
 
 #[cfg(test)]
-mod properties;
-#[cfg(test)]
 mod tests;

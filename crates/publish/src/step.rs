@@ -400,18 +400,4 @@ fn is_record_needed(projection: &EipProjection<'_>, plan: &Plan) -> bool {
 }
 
 #[cfg(test)]
-mod annotations;
-#[cfg(test)]
-mod conflicts;
-#[cfg(test)]
-mod corrected;
-#[cfg(test)]
-mod eip_edits;
-#[cfg(test)]
-mod lagging;
-#[cfg(test)]
-mod settings;
-#[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod undone;

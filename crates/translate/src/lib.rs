@@ -46,4 +46,4 @@ pub use service::service;
 pub use speaker::{speaker, speaker_summary, why_down};
 
 #[cfg(test)]
-mod properties;
+mod tests;

@@ -1,3 +1,5 @@
+mod properties;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_model::{

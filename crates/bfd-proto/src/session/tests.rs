@@ -4,6 +4,7 @@
 mod accepting;
 mod down;
 mod polling;
+mod properties;
 mod sending;
 
 use std::fmt::Write as _;

@@ -6,11 +6,14 @@ mod connecting;
 mod ending;
 mod liveness;
 mod opening;
+mod properties;
 mod receiving;
+mod simulation;
+pub(crate) mod test_peer;
 
 use std::time::Duration;
 
-use super::test_peer::{asn, id};
+use self::test_peer::{asn, id};
 use super::*;
 use crate::RestartConfig;
 

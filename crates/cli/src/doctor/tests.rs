@@ -1,5 +1,6 @@
 //! The findings for objects as the API server has them. Each row changes one thing in a healthy cluster.
 
+mod agreement;
 mod bgp;
 mod interfaces_and_ports;
 mod migration;

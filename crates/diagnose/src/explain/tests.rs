@@ -1,5 +1,7 @@
 //! The result for each Eip, in the order in which the Eips are tried.
 
+mod properties;
+
 use ironlb_ipam::{EipFinding, EipReport, LostAddress, Sought};
 use ironlb_model::{Announcement, FamilyPolicy, IpFamily, OptIn, Selector};
 

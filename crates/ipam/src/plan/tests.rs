@@ -1,5 +1,7 @@
 //! In which order Services get addresses, and which addresses are free.
 
+mod properties;
+
 use ironlb_model::{FamilyPolicy, IpFamily, ServiceId};
 
 use crate::testing::*;

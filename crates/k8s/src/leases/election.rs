@@ -355,6 +355,4 @@ impl fmt::Display for LeaseTerm {
 }
 
 #[cfg(test)]
-mod search;
-#[cfg(test)]
 mod tests;

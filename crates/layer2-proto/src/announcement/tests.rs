@@ -1,5 +1,7 @@
 //! The schedule with a virtual clock.
 
+mod properties;
+
 use std::net::Ipv4Addr;
 
 use super::*;

@@ -1,5 +1,7 @@
 //! The rules of the RFCs and of the responder, with one test each.
 
+mod properties;
+
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::*;

@@ -1,3 +1,11 @@
+mod annotations;
+mod conflicts;
+mod corrected;
+mod eip_edits;
+mod lagging;
+mod settings;
+mod undone;
+
 use std::net::IpAddr;
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@
 //! the election:
 //!
 //! - at most one leader may send requests at a time. When the next leader begins, no request of the earlier leader is
-//!   in flight (searched in `ironlb-k8s`, `election/search.rs`);
+//!   in flight (searched in `ironlb-k8s`, `election/tests/interleavings.rs`);
 //! - a new leader waits one more request time-out, so that the server carries out no given-up request either. Then it
 //!   lists everything again and begins with an empty memory;
 //! - a leader that releases its Lease has the answers to all its requests, so the next leader does not wait.

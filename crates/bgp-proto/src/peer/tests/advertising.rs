@@ -2,10 +2,10 @@
 
 use ironlb_model::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey};
 
+use super::test_peer::{TestPeer, asn, config, id, routes, their_open, without};
 use super::*;
 use crate::FamilyConfig;
 use crate::codec::{Capability, keepalive};
-use crate::peer::test_peer::{TestPeer, asn, config, id, routes, their_open, without};
 
 /// Flags, type and value of each attribute of an UPDATE.
 fn attributes(update: &[u8]) -> Vec<(u8, u8, Vec<u8>)> {

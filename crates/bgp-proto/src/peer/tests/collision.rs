@@ -1,8 +1,8 @@
 //! Connection collisions: which of two connections stays.
 
+use super::test_peer::{TestPeer, Wrote, asn, config, id, their_open};
 use super::*;
 use crate::codec::keepalive;
-use crate::peer::test_peer::{TestPeer, Wrote, asn, config, id, their_open};
 
 //= https://www.rfc-editor.org/rfc/rfc4724#section-4.2
 //= type=test

@@ -1,8 +1,8 @@
 //! How ironlb connects: attempts, the waits between them, and passive peers.
 
+use super::test_peer::{TestPeer, Wrote, config, their_open};
 use super::*;
 use crate::codec::keepalive;
-use crate::peer::test_peer::{TestPeer, Wrote, config, their_open};
 
 //= https://www.rfc-editor.org/rfc/rfc4271#section-8.2.2
 //= type=test

@@ -1,8 +1,8 @@
 //! How a session ends: NOTIFICATIONs, changes of the configuration, and restarts.
 
+use super::test_peer::{TestPeer, Wrote, config, routes, their_open};
 use super::*;
 use crate::codec::{Capability, GracefulRestart, keepalive};
-use crate::peer::test_peer::{TestPeer, Wrote, config, routes, their_open};
 use crate::{FamilyConfig, HoldTime, Timing};
 
 #[test]

@@ -1,8 +1,8 @@
 //! Detection of a failed router: hold timers, KEEPALIVEs, link state and BFD.
 
+use super::test_peer::{TestPeer, Wrote, asn, config, id, routes, their_open};
 use super::*;
 use crate::codec::keepalive;
-use crate::peer::test_peer::{TestPeer, Wrote, asn, config, id, routes, their_open};
 use crate::{HoldTime, Timing};
 
 //= https://www.rfc-editor.org/rfc/rfc4271#section-8.2.2

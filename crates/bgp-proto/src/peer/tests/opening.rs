@@ -1,10 +1,8 @@
 //! How a session comes up: valid and invalid OPENs, and answers to invalid or unexpected messages.
 
+use super::test_peer::{TestPeer, Wrote, asn, config, id, message_bytes, routes, their_open, update_message, without};
 use super::*;
 use crate::codec::{Capability, RefreshKind, RouteRefresh, keepalive};
-use crate::peer::test_peer::{
-    TestPeer, Wrote, asn, config, id, message_bytes, routes, their_open, update_message, without,
-};
 use crate::{HoldTime, Timing};
 
 //= https://www.rfc-editor.org/rfc/rfc4271#section-4.1

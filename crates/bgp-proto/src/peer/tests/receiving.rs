@@ -1,8 +1,8 @@
 //! Messages of the router in an established session: valid and invalid UPDATEs, and ROUTE-REFRESH.
 
+use super::test_peer::{TestPeer, config, message_bytes, their_open, update_message, without};
 use super::*;
 use crate::codec::{Capability, RefreshKind, RouteRefresh, keepalive};
-use crate::peer::test_peer::{TestPeer, config, message_bytes, their_open, update_message, without};
 
 #[test]
 fn message_may_arrive_in_parts() {

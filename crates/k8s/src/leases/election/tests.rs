@@ -1,3 +1,5 @@
+mod interleavings;
+
 use super::*;
 
 const TIMING: Timing = Timing {

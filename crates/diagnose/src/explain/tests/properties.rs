@@ -8,7 +8,7 @@ use ironlb_model::{EipName, ServiceId, Snapshot};
 use proptest::prelude::*;
 use proptest::test_runner::Config;
 
-use super::*;
+use crate::explain::*;
 use crate::testing::{any_snapshot, check, finds, planned};
 
 /// The real `explain`, or a broken one.

@@ -6,8 +6,8 @@ use rustbgpd_wire::validate::ErrorDisposition;
 use rustbgpd_wire::{Capability as Theirs, Message, RouteRefreshSubtype, decode_message};
 
 use super::properties::{opens, updates};
-use super::update::AttributeFault;
-use super::*;
+use crate::codec::update::AttributeFault;
+use crate::codec::*;
 
 fn read(bytes: Vec<u8>) -> Message {
     decode_message(&mut bytes.into(), 4096).expect("the other codec reads it")

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use proptest::test_runner::{TestCaseError, TestRunner};
 
-use super::tests::vip;
-use super::*;
+use super::vip;
+use crate::announcement::*;
 
 #[derive(Debug, Clone)]
 enum Step {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ironlb_model::{DrainCause, InterfaceChoice, Labels, NodeName, Selector, TrafficPolicy};
 use proptest::prelude::*;
 
-use super::*;
 use crate::ExcludeLabel;
+use crate::decide::*;
 use crate::site::{
     edit_eip, edit_node, filled_and_trimmed, interface, interfaces, ip, node_name, put_endpoints, put_service, report,
     service, site, vip,

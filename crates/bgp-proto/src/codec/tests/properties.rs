@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::*;
+use crate::codec::*;
 
 /// Random bytes, and valid messages with some changed bytes. The second kind reaches more code.
 fn hostile() -> impl Strategy<Value = Vec<u8>> {

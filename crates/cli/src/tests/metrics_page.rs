@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use ironlb_telemetry::{Description, LOG_METRICS, PROCESS_METRICS, describe};
 
-use crate::named::{all_exist, names, repository};
+use super::documented_names::{all_exist, names, repository};
 
 const HEAD: &str = "# Metrics
 

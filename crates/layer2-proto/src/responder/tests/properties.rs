@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 use proptest::test_runner::{TestCaseError, TestRunner};
 
-use super::tests::{CLIENT, MAC, SECOND_NIC, at, drain, request};
-use super::*;
+use super::{CLIENT, MAC, SECOND_NIC, at, drain, request};
+use crate::responder::*;
 
 #[derive(Debug, Clone)]
 enum Step {

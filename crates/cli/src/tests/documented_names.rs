@@ -82,7 +82,7 @@ fn files(path: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
         let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
         let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
         if ["json", "md", "rs", "tpl", "txt", "yaml"].contains(&extension)
-            && !["build", "metrics_page", "named", "properties", "testing", "tests"].contains(&stem)
+            && !["build", "testing", "tests"].contains(&stem)
         {
             found.push(path.to_owned());
         }

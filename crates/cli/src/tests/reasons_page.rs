@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use ironlb_model::{Reason, Severity};
 
-use crate::named::{all_exist, repository};
+use super::documented_names::{all_exist, repository};
 
 const HEAD: &str = "# Reasons
 

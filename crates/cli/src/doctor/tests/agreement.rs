@@ -15,8 +15,8 @@ use proptest::prelude::*;
 use proptest::test_runner::Config;
 use serde_json::Value;
 
-use super::examine;
 use crate::cluster::Running;
+use crate::doctor::examine;
 use crate::facts::ClusterFacts;
 
 /// What the speaker reports about an address: that it answers, nothing, or a reason.

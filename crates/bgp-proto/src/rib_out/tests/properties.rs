@@ -8,8 +8,8 @@ use ironlb_model::{Asn, NextHop, Routes};
 use proptest::prelude::*;
 
 use super::model_peer::{ModelPeer, expected};
-use super::*;
 use crate::negotiate::NegotiatedFamily;
+use crate::rib_out::*;
 use crate::{OwnAddresses, RouterId};
 
 #[derive(Debug, Clone)]

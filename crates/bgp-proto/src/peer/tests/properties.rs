@@ -8,9 +8,9 @@ use proptest::prelude::*;
 
 use self::driver::{Driver, holds};
 use super::test_peer::{config, message_bytes, routes, their_open, update_message};
-use super::*;
 use crate::RestartConfig;
 use crate::codec::{RefreshKind, RouteRefresh, keepalive, split};
+use crate::peer::*;
 
 /// One random event. The numbers choose a connection and a message.
 #[derive(Debug, Clone)]

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use ironlb_model::Timestamp;
 
-use super::*;
 use crate::codec::{MessageKind, split};
+use crate::fsm::*;
 use crate::negotiate;
-use crate::peer::test_peer::{config, their_open};
+use crate::peer::tests::test_peer::{config, their_open};
 
 fn events() -> Vec<(&'static str, Event)> {
     let agreed = Arc::new(negotiate(&config(), &their_open(1)).expect("a valid OPEN"));

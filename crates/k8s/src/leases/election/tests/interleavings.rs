@@ -13,7 +13,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::*;
+use crate::leases::election::*;
 
 /// Lengths in ticks, as short as the rule allows: renew deadline and request time-out together are shorter than the
 /// lease duration.

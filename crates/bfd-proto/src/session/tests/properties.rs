@@ -3,11 +3,11 @@
 use proptest::prelude::*;
 use proptest::test_runner::{TestCaseError, TestRunner};
 
-use super::tests::{OURS, config};
-use super::*;
+use super::{OURS, config};
 use crate::Interval;
 use crate::packet::Packet;
 use crate::packet::tests::number;
+use crate::session::*;
 
 const SECOND: u64 = 1_000_000;
 

@@ -1,0 +1,3 @@
+//! Tests of the state machine of RFC 4271.
+
+mod table;

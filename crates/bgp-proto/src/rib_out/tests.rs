@@ -1,0 +1,4 @@
+//! Tests of the routes that a simulated router gets.
+
+mod model_peer;
+mod properties;

@@ -1,0 +1,3 @@
+//! Tests of all translations together.
+
+mod properties;
