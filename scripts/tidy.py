@@ -19,6 +19,10 @@ LONGER = {}  # path -> reason
 # Names that do not say what is inside. Such files collect unrelated code.
 EMPTY_NAMES = {"utils.rs", "util.rs", "helpers.rs", "helper.rs", "common.rs", "manager.rs", "types.rs", "misc.rs"}
 
+# A path shows whether a file is a test. The tests of foo.rs are inline, in foo/tests.rs, or in foo/tests/subject.rs.
+# testing.rs has the helpers that the tests of a whole crate share.
+TEST_MODULES = {"tests", "testing"}
+
 # Kubernetes or an RFC has these names, too.
 NOT_ONLY_REASONS = {"Ready", "Established", "External", "OOMKilled"}
 
@@ -28,6 +32,10 @@ def files(pattern):
         relative = path.relative_to(REPO)
         if path.is_file() and not SKIPPED.intersection(relative.parts):
             yield path, relative
+
+
+def is_test(relative):
+    return not TEST_MODULES.isdisjoint(relative.with_suffix("").parts[2:])
 
 
 def source_faults():
@@ -41,9 +49,10 @@ def source_faults():
             yield f"{relative}: a module is foo.rs beside foo/"
         if path.name in ("lib.rs", "main.rs") and path.parent.name == "src" and not text.startswith("//!"):
             yield f"{relative}: begin with the crate's job, its limits, its invariants, and where to start"
+        for name in sorted(set(re.findall(r"#\[cfg\(test\)\]\n(?:pub\S* )?mod (\w+);", text)) - TEST_MODULES):
+            yield f"{relative}: move {name}.rs into tests/, and declare it in tests.rs"
         lines = text.count("\n")
-        is_test = "tests" in relative.parts[2:] or path.stem in ("tests", "properties")
-        if lines > LINES and not is_test and str(relative) not in LONGER:
+        if lines > LINES and not is_test(relative) and str(relative) not in LONGER:
             yield f"{relative}: {lines} lines; {LINES} is the limit"
         if re.search(r"(expect|allow)\([^)]*unsafe_code", text):
             unsafe.setdefault("/".join(relative.parts[:2]), []).append(str(relative))
@@ -54,13 +63,8 @@ def source_faults():
 
 def message_faults():
     reasons = set(re.findall(r"(?m)^ {8}(\w+): [A-Z]\w+, ", (REPO / "crates/model/src/reason/table.rs").read_text())) - NOT_ONLY_REASONS
-    sources = [(path, relative) for path, relative in files("crates/*/src/**/*.rs") if relative.parts[0] == "crates"]
-    tests = set()
-    for path, _ in sources:
-        directory = path.parent if path.stem in ("lib", "main") else path.with_suffix("")
-        tests.update(directory / name for name in re.findall(r"#\[cfg\(test\)\]\n(?:pub\S* )?mod (\w+);", path.read_text()))
-    for path, relative in sources:
-        if tests.intersection([path.with_suffix(""), *path.parents]):
+    for path, relative in files("crates/*/src/**/*.rs"):
+        if relative.parts[0] != "crates" or is_test(relative):
             continue
         code = re.split(r"\n#\[cfg\(test\)\]\n(?:pub\S* )?mod \w+ \{", path.read_text())[0]
         for number, line in enumerate(re.sub(r"(?m)^ *//.*", "", code).split("\n"), 1):
