@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use ironlb_bench::row;
 use ironlb_e2e::cluster::TestCluster;
-use ironlb_e2e::scenarios::leader_faults;
+use ironlb_e2e::scenarios::api_server::leader_faults;
 use ironlb_e2e::{runner, scenarios};
 use ironlb_lab::{Lifetime, Sandbox, sandbox};
 

@@ -10,7 +10,7 @@
 //! Each scenario uses its own namespace and addresses, and removes them. A scenario waits for a condition with a
 //! deadline, not for time to pass.
 //!
-//! Start with [`scenarios::quick_start`], then [`namespace`] and [`owner`].
+//! Start with [`scenarios::layer2::quick_start`], then [`namespace`] and [`owner`].
 
 pub mod cluster;
 pub mod console;

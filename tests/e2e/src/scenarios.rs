@@ -3,77 +3,16 @@
 //! The functions are `#[inline]`, so that only the test program of a site generates the code of its scenarios.
 //! `make demo` and `make test` then do not wait for the code of other sites.
 
-pub mod address_in_conflict;
-pub mod address_in_use;
-pub mod addresses_stay;
-pub mod answers_dropped;
-pub mod api_server_stopped;
-pub mod bgp_announced;
-pub mod bgp_calm;
-pub mod bgp_disruptions;
-pub mod bgp_families;
-pub mod bgp_quick_start;
-pub mod bgp_racks;
-pub mod bgp_routes;
-pub mod bgp_settings;
-pub mod chart_objects;
-pub mod commands;
+pub mod allocation;
+pub mod api_server;
+pub mod bgp;
 pub mod connections;
-pub mod corrected_range;
-pub mod crd_rules;
-pub mod double_address;
-pub mod drain;
-pub mod eip_in_use;
-pub mod examples_apply;
-pub mod explain;
-pub mod faults;
-pub mod first_address;
-pub mod foreign_annotations;
-pub mod from_metallb;
-pub mod from_openelb;
-pub mod gitops;
-pub mod hello_key;
-pub mod hellos_dropped;
-pub mod helm_uninstall;
-pub mod helm_upgrade;
-pub mod interfaces;
-pub mod ipv6_layer2;
-pub mod kernel_answers;
-pub mod layer2_and_bgp;
-pub mod leader_faults;
-pub mod leaving;
-pub mod limited_addresses;
-pub mod lost_status;
-pub mod many_services;
-pub mod monitoring;
-pub mod new_address_used;
-pub mod no_eip_fits;
-pub mod objects_with_faults;
-pub mod ordinary_pods;
-pub mod other_load_balancer;
-pub mod owner_cut_off;
-pub mod permissions;
-pub mod pilot;
-pub mod plain_manifest;
-pub mod power_cut;
-pub mod processes_in_pods;
-pub mod quick_start;
-pub mod rebalance;
-pub mod refused_status_write;
-pub mod reported_once;
-pub mod restart_without_api_server;
-pub mod rollout;
-pub mod router_page;
-pub mod selection;
-pub mod shared_addresses;
-pub mod shared_local;
-pub mod slow_api_server;
-pub mod speaker_frozen;
-pub mod speaker_killed;
-pub mod survives_bad_objects;
-pub mod survives_slow_server;
-pub mod two_families;
-pub mod with_metallb;
+pub mod diagnosis;
+pub mod failover;
+pub mod install;
+pub mod lab_faults;
+pub mod layer2;
+pub mod migration;
 
 use ironlb_lab::{Families, ProxyMode, SiteSpec, Software};
 
@@ -89,7 +28,12 @@ pub fn main_paths() -> SitePlan {
         values: &[],
         before: None,
         together: Vec::new(),
-        scenarios: vec![quick_start::SCENARIO, bgp_quick_start::SCENARIO, drain::SCENARIO, power_cut::SCENARIO],
+        scenarios: vec![
+            layer2::quick_start::SCENARIO,
+            bgp::quick_start::SCENARIO,
+            failover::drain::SCENARIO,
+            failover::power_cut::SCENARIO,
+        ],
     }
 }
 
@@ -105,43 +49,43 @@ pub fn nodes() -> SitePlan {
         before: None,
         together: vec![
             // First, because it takes longest.
-            address_in_conflict::SCENARIO,
-            no_eip_fits::SCENARIO,
-            explain::SCENARIO,
-            objects_with_faults::SCENARIO,
-            refused_status_write::SCENARIO,
-            eip_in_use::SCENARIO,
-            many_services::SCENARIO,
-            two_families::SCENARIO,
-            shared_addresses::SCENARIO,
-            shared_local::SCENARIO,
-            foreign_annotations::SCENARIO,
-            addresses_stay::SCENARIO,
-            corrected_range::SCENARIO,
-            lost_status::SCENARIO,
-            other_load_balancer::SCENARIO,
-            limited_addresses::SCENARIO,
-            reported_once::SCENARIO,
-            interfaces::SCENARIO,
-            kernel_answers::SCENARIO,
-            address_in_use::SCENARIO,
-            new_address_used::SCENARIO,
-            answers_dropped::SCENARIO,
-            permissions::SCENARIO,
+            layer2::conflict_after_announcement::SCENARIO,
+            allocation::no_eip_fits::SCENARIO,
+            diagnosis::explain::SCENARIO,
+            api_server::objects_with_faults::SCENARIO,
+            api_server::refused_status_write::SCENARIO,
+            allocation::eip_in_use::SCENARIO,
+            allocation::many_services::SCENARIO,
+            allocation::two_families::SCENARIO,
+            allocation::shared_addresses::SCENARIO,
+            allocation::shared_local::SCENARIO,
+            migration::foreign_annotations::SCENARIO,
+            allocation::addresses_stay::SCENARIO,
+            allocation::corrected_range::SCENARIO,
+            allocation::lost_status::SCENARIO,
+            migration::other_load_balancer::SCENARIO,
+            allocation::limited_addresses::SCENARIO,
+            diagnosis::reported_once::SCENARIO,
+            layer2::interfaces::SCENARIO,
+            layer2::kernel_answers::SCENARIO,
+            allocation::node_addresses::SCENARIO,
+            layer2::conflict_before_announcement::SCENARIO,
+            layer2::answers_dropped::SCENARIO,
+            install::permissions::SCENARIO,
         ],
         scenarios: vec![
-            processes_in_pods::SCENARIO,
+            install::processes_in_pods::SCENARIO,
             // Runs alone, because kubectl in other scenarios would find "eip" in the copies of the CRDs.
-            crd_rules::SCENARIO,
-            examples_apply::SCENARIO,
-            survives_bad_objects::SCENARIO,
-            faults::SCENARIO,
-            rebalance::SCENARIO,
-            ipv6_layer2::SCENARIO,
-            speaker_killed::SCENARIO,
-            speaker_frozen::SCENARIO,
-            owner_cut_off::SCENARIO,
-            hellos_dropped::SCENARIO,
+            api_server::crd_rules::SCENARIO,
+            install::examples_apply::SCENARIO,
+            api_server::survives_bad_objects::SCENARIO,
+            lab_faults::SCENARIO,
+            layer2::rebalance::SCENARIO,
+            layer2::ipv6_layer2::SCENARIO,
+            failover::speaker_killed::SCENARIO,
+            failover::speaker_frozen::SCENARIO,
+            failover::owner_cut_off::SCENARIO,
+            layer2::hellos_dropped::SCENARIO,
             connections::return_path::SCENARIO,
             connections::pod_failover::SCENARIO,
             connections::layer2::SCENARIO,
@@ -155,14 +99,18 @@ pub fn nodes() -> SitePlan {
 pub fn leaders() -> SitePlan {
     // Kubernetes' programs double their retry delay with each outage of the API server within 2 min. So one outage
     // comes first.
-    let mut scenarios = vec![api_server_stopped::SCENARIO, double_address::SCENARIO, slow_api_server::SCENARIO];
-    scenarios.extend(leader_faults::SCENARIOS);
+    let mut scenarios = vec![
+        api_server::api_server_stopped::SCENARIO,
+        allocation::duplicate_allocation::SCENARIO,
+        api_server::slow_api_server::SCENARIO,
+    ];
+    scenarios.extend(api_server::leader_faults::SCENARIOS);
     scenarios.extend([
-        first_address::SCENARIO,
-        helm_upgrade::SCENARIO,
-        hello_key::SCENARIO,
-        restart_without_api_server::SCENARIO,
-        power_cut::WITHOUT_API_SERVER,
+        install::first_address::SCENARIO,
+        install::helm_upgrade::SCENARIO,
+        layer2::hello_key::SCENARIO,
+        api_server::restart_without_api_server::SCENARIO,
+        failover::power_cut::WITHOUT_API_SERVER,
     ]);
     SitePlan { spec: SiteSpec::new(3).clients(2), values: &[], before: None, together: Vec::new(), scenarios }
 }
@@ -181,23 +129,23 @@ pub fn routers() -> SitePlan {
         before: None,
         together: Vec::new(),
         scenarios: vec![
-            router_page::SCENARIO,
-            bgp_routes::SCENARIO,
-            bgp_settings::SCENARIO,
-            bgp_racks::SCENARIO,
-            bgp_families::SCENARIO,
-            bgp_announced::SCENARIO,
-            layer2_and_bgp::SCENARIO,
-            bgp_calm::SCENARIO,
-            ordinary_pods::SCENARIO,
-            rollout::SCENARIO,
-            commands::SCENARIO,
+            bgp::router_page::SCENARIO,
+            bgp::routes::SCENARIO,
+            bgp::settings::SCENARIO,
+            bgp::racks::SCENARIO,
+            bgp::families::SCENARIO,
+            bgp::announced::SCENARIO,
+            bgp::layer2_and_bgp::SCENARIO,
+            bgp::calm::SCENARIO,
+            connections::ordinary_pods::SCENARIO,
+            connections::rollout::SCENARIO,
+            diagnosis::commands::SCENARIO,
             connections::pod_failover::WITH_FORWARD_DROP,
             connections::first_request::SCENARIO,
             connections::pings::SCENARIO,
             connections::bgp::SCENARIO,
-            bgp_disruptions::SCENARIO,
-            monitoring::SCENARIO,
+            bgp::disruptions::SCENARIO,
+            diagnosis::monitoring::SCENARIO,
         ],
     }
 }
@@ -208,22 +156,22 @@ pub fn routers() -> SitePlan {
 pub fn two_nodes() -> SitePlan {
     SitePlan {
         spec: SiteSpec::new(2).clients(2).proxy_mode(ProxyMode::Iptables),
-        values: &["otherLoadBalancerNamespaces={load-balancers,kube-system}", from_openelb::VALUES],
-        before: Some(from_openelb::SCENARIO),
+        values: &["otherLoadBalancerNamespaces={load-balancers,kube-system}", migration::from_openelb::VALUES],
+        before: Some(migration::from_openelb::SCENARIO),
         together: Vec::new(),
         scenarios: vec![
-            Scenario { name: "quick-start-iptables", ..quick_start::WITH_OPT_IN },
-            selection::SCENARIO,
-            leaving::SCENARIO,
-            survives_slow_server::SCENARIO,
-            with_metallb::SCENARIO,
-            from_metallb::SCENARIO,
-            pilot::SCENARIO,
-            helm_uninstall::SCENARIO,
-            chart_objects::SCENARIO,
-            gitops::SCENARIO,
-            Scenario { name: "power-cut-two-nodes", ..power_cut::SCENARIO },
-            plain_manifest::SCENARIO,
+            Scenario { name: "quick-start-iptables", ..layer2::quick_start::WITH_OPT_IN },
+            allocation::selection::SCENARIO,
+            allocation::release::SCENARIO,
+            api_server::survives_slow_server::SCENARIO,
+            migration::with_metallb::SCENARIO,
+            migration::from_metallb::SCENARIO,
+            migration::pilot::SCENARIO,
+            install::helm_uninstall::SCENARIO,
+            install::chart_objects::SCENARIO,
+            install::gitops::SCENARIO,
+            Scenario { name: "power-cut-two-nodes", ..failover::power_cut::SCENARIO },
+            install::plain_manifest::SCENARIO,
         ],
     }
 }

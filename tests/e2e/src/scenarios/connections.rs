@@ -4,9 +4,11 @@ pub mod bgp;
 pub mod first_request;
 pub mod ipv6_only;
 pub mod layer2;
+pub mod ordinary_pods;
 pub mod pings;
 pub mod pod_failover;
 pub mod return_path;
+pub mod rollout;
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -137,7 +139,7 @@ impl<'a> Clients<'a> {
 }
 
 /// Creates the missing pods `web-NODE`. They serve for as long as the grace period of their deletion allows.
-pub(super) async fn pod_on_every_node(ns: &TestNamespace<'_>) -> Result<()> {
+pub(crate) async fn pod_on_every_node(ns: &TestNamespace<'_>) -> Result<()> {
     let nodes = ns.cluster().site.nodes();
     let container = json!({
         "name": "web", "image": manifests::BACKEND_IMAGE, "args": ["serve", "--grace=3600"],
@@ -180,7 +182,7 @@ async fn two_addresses(ns: &TestNamespace<'_>, name: &str) -> Result<[IpAddr; 2]
 }
 
 /// Waits until `status.forwarding` of a node's Speaker is as `wanted`.
-pub(super) async fn reports(
+pub(crate) async fn reports(
     ns: &TestNamespace<'_>,
     node: &str,
     wanted: impl Fn(&SpeakerForwarding) -> bool,
@@ -222,7 +224,7 @@ async fn ping(host: &Netns, address: IpAddr) -> Result<String> {
     host.exec(&["sh", "-c", &format!("ping -n -c 1 -W 1 {address} || true")]).await
 }
 
-pub(super) async fn connecting_gives(host: &Netns, target: SocketAddr, wanted: Result<(), ErrorKind>) -> Result<()> {
+pub(crate) async fn connecting_gives(host: &Netns, target: SocketAddr, wanted: Result<(), ErrorKind>) -> Result<()> {
     wait_for(PATIENCE, &format!("{wanted:?} from {target} for {}", host.name()), || async {
         let outcome =
             host.run(|| TcpStream::connect_timeout(&target, ONE_SYN))?.map(drop).map_err(|error| error.kind());

@@ -16,8 +16,8 @@ use crate::fabric;
 use crate::long_connection::LongConnection;
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::scenarios::bgp_families::start_sessions;
-use crate::scenarios::bgp_routes::pool;
+use crate::scenarios::bgp::families::start_sessions;
+use crate::scenarios::bgp::routes::pool;
 
 /// IPv4 and IPv6, both traffic policies, and a pod on each of three nodes. Long connections pass BIRD, and short ones
 /// FRR.

@@ -8,15 +8,15 @@ use serde_json::json;
 
 use super::bgp::next_hops;
 use super::pod_failover::{exchange, open_flow};
+use super::rollout::hold_kube_proxy;
 use super::{answer_ping_and_refuse_other_ports, connecting_gives};
 use crate::cluster::{CLIENT, PATIENCE};
 use crate::long_connection::LongConnection;
 use crate::manifests;
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::scenarios::bgp_families::start_sessions;
-use crate::scenarios::bgp_routes::pool;
-use crate::scenarios::rollout::hold_kube_proxy;
+use crate::scenarios::bgp::families::start_sessions;
+use crate::scenarios::bgp::routes::pool;
 
 /// TCP and UDP, IPv4 and IPv6, Layer 2 and BGP.
 pub const SCENARIO: Scenario = Scenario {

@@ -14,9 +14,9 @@ use crate::fabric::{self, CLUSTER_AS, ROUTERS_AS};
 use crate::long_connection::BusyConnections;
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::scenarios::bgp_routes::pool;
-use crate::scenarios::commands;
-use crate::scenarios::explain::contains;
+use crate::scenarios::bgp::routes::pool;
+use crate::scenarios::diagnosis::commands;
+use crate::scenarios::diagnosis::explain::contains;
 use crate::{manifests, owner, release, web};
 
 /// Each node has a pod. One client is on the LAN, and one is behind FRR.

@@ -16,7 +16,7 @@ use crate::cluster::{ASKER, CLIENT, PATIENCE};
 use crate::long_connection::Broken;
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::scenarios::explain::{Plugin, contains};
+use crate::scenarios::diagnosis::explain::{Plugin, contains};
 use crate::{owner, release, row, web};
 
 /// IPv4 and IPv6, both traffic policies, and a pod on each of three nodes.

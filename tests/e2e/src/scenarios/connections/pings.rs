@@ -15,9 +15,9 @@ use crate::fabric::{self, ClientFailures, Protection};
 use crate::manifests::{self, QUERY_PORT};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::scenarios::bgp_routes::pool;
-use crate::scenarios::commands;
-use crate::scenarios::explain::contains;
+use crate::scenarios::bgp::routes::pool;
+use crate::scenarios::diagnosis::commands;
+use crate::scenarios::diagnosis::explain::contains;
 use crate::{release, web};
 
 /// Each node has a pod, and the client is behind FRR.

@@ -14,7 +14,7 @@ use crate::cluster::{ASKER, CLIENT, PATIENCE};
 use crate::long_connection::{Broken, BusyConnections, LongConnection};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::scenarios::explain::contains;
+use crate::scenarios::diagnosis::explain::contains;
 use crate::{manifests, release, row, web};
 
 /// IPv4 and IPv6, TCP and UDP.

@@ -1,7 +1,7 @@
 //! Disruptions of a node or its speaker, with each protection of the BGP sessions. FRR, BIRD and clients behind them
 //! show the effects.
 //!
-//! `docs/bgp.md` has the allowed effects as a table. Here the table is `expected`. `bgp_disruptions/disrupt.rs` causes
+//! `docs/bgp.md` has the allowed effects as a table. Here the table is `expected`. `disruptions/disrupt.rs` causes
 //! the disruptions.
 
 mod disrupt;

@@ -17,7 +17,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 /// Waits until the speakers of these nodes have stored all changes of Services so far.
-pub(super) async fn snapshots_are_kept(ns: &TestNamespace<'_>, nodes: &[&Node]) -> Result<()> {
+pub(crate) async fn snapshots_are_kept(ns: &TestNamespace<'_>, nodes: &[&Node]) -> Result<()> {
     // A speaker stores its whole snapshot for a new Service. So the name of this Service shows that the rest is stored
     // too. Speakers store only Services with an address. Without the opt-in, ironlb does not announce this one.
     let mark = ns.prefixed("kept");
@@ -35,7 +35,7 @@ pub(super) async fn snapshots_are_kept(ns: &TestNamespace<'_>, nodes: &[&Node]) 
 }
 
 /// Waits until the new speaker of this node uses the snapshot that the old speaker kept.
-pub(super) async fn kept_snapshot_is_used(node: &Node) -> Result<()> {
+pub(crate) async fn kept_snapshot_is_used(node: &Node) -> Result<()> {
     wait_for(PATIENCE, "the new speaker to use the snapshot kept on its node", || async {
         let metrics = release::speaker_metrics(node).await?;
         Ok((metrics.sum("ironlb_speaker_snapshot_stale", &[]) > 0.0).then_some(()))

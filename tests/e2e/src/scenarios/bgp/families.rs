@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use ironlb_lab::{Neighbor, Node, Router, RouterConfig, wait_for};
 use serde_json::{Value, json};
 
-use super::bgp_routes::{count, paths, pool};
+use super::routes::{count, paths, pool};
 use crate::cluster::PATIENCE;
 use crate::fabric::{self, CLUSTER_AS, HOLD_TIME, ROUTERS_AS};
 use crate::namespace::{TestNamespace, addresses};
@@ -26,7 +26,7 @@ pub const SCENARIO: Scenario = Scenario {
 const CONNECTIONS: usize = 60;
 
 /// Starts both routers and applies their BgpPeers, for both families.
-pub(super) async fn start_sessions(ns: &TestNamespace<'_>) -> Result<()> {
+pub(crate) async fn start_sessions(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     let (frr, bird) = (site.router(1), site.router(2));
     let nodes = site.nodes();

@@ -4,11 +4,11 @@ use anyhow::{Context, Result};
 use ironlb_api::names::condition;
 use serde_json::json;
 
-use super::explain::contains;
 use crate::namespace::TestNamespace;
 use crate::owner;
 use crate::row::{self, row};
 use crate::runner::Scenario;
+use crate::scenarios::diagnosis::explain::contains;
 
 /// One Service accepts any address, and one has requested its address.
 pub const SCENARIO: Scenario = Scenario {

@@ -12,13 +12,13 @@ use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use serde_json::json;
 
-use super::bgp_routes::pool;
-use super::connections::connecting_gives;
+use super::connecting_gives;
 use crate::cluster::PATIENCE;
 use crate::fabric::{self, Protection};
 use crate::manifests::{self, QUERY_PORT};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
+use crate::scenarios::bgp::routes::pool;
 use crate::{release, web};
 
 /// Each workload has four Services, and each Service a TCP and a UDP client behind FRR.
@@ -229,7 +229,7 @@ fn pods(ns: &TestNamespace<'_>) -> Api<Pod> {
 }
 
 /// Drops what the API server sends to kube-proxy. As during a long sync, kube-proxy still answers health checks.
-pub(super) async fn hold_kube_proxy(ns: &TestNamespace<'_>, is_held: bool) -> Result<()> {
+pub(crate) async fn hold_kube_proxy(ns: &TestNamespace<'_>, is_held: bool) -> Result<()> {
     const HOLD: &str = r#"ports=$(ss -Htnp 'dport = :6443' | awk '/"kube-proxy"/ { sub(/.*:/, "", $4); print $4 }' | paste -sd,)
         nft "table ip late { chain in { type filter hook input priority 0; tcp sport 6443 tcp dport { $ports } drop; }; }""#;
     let script = if is_held { HOLD } else { "nft 'add table ip late; delete table ip late'" };

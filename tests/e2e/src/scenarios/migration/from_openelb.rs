@@ -12,7 +12,6 @@ use ironlb_lab::wait_for;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 
-use super::connections;
 use crate::cluster::{CLIENT, PATIENCE};
 use crate::long_connection::BusyConnections;
 use crate::namespace::{SCENARIO as LABEL, TestNamespace};
@@ -20,6 +19,7 @@ use crate::page::Page;
 use crate::release::{self, IMAGE, NAMESPACE, RELEASE, checkout};
 use crate::row::{self, Row, row};
 use crate::runner::Scenario;
+use crate::scenarios::connections;
 use crate::service_history::ServiceHistory;
 use crate::{owner, web};
 

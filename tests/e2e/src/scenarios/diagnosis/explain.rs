@@ -153,7 +153,7 @@ async fn view_shows_it(ns: &TestNamespace<'_>) -> Result<()> {
     shown
 }
 
-pub(super) fn contains(text: &str, facts: &[&str]) -> Result<()> {
+pub(crate) fn contains(text: &str, facts: &[&str]) -> Result<()> {
     for fact in facts {
         ensure!(text.contains(fact), "{fact:?} is missing in:\n{text}");
     }
@@ -161,14 +161,14 @@ pub(super) fn contains(text: &str, facts: &[&str]) -> Result<()> {
 }
 
 /// The plugin in a directory, as users have it in PATH.
-pub(super) struct Plugin<'a> {
+pub(crate) struct Plugin<'a> {
     ns: &'a TestNamespace<'a>,
     directory: PathBuf,
 }
 
 impl<'a> Plugin<'a> {
     /// Copies the binary of a running container.
-    pub(super) async fn unpack(ns: &'a TestNamespace<'a>) -> Result<Self> {
+    pub(crate) async fn unpack(ns: &'a TestNamespace<'a>) -> Result<Self> {
         let directory = ns.directory()?;
         let node = ns.cluster().site.node(1);
         let speaker = release::speaker_on(node).await?;
@@ -186,7 +186,7 @@ impl<'a> Plugin<'a> {
     }
 
     /// `kubectl ironlb ...`
-    pub(super) async fn call(&self, arguments: &[&str]) -> Result<String> {
+    pub(crate) async fn call(&self, arguments: &[&str]) -> Result<String> {
         let command = [["ironlb"].as_slice(), arguments].concat();
         self.ns.cluster().site.kubectl_with_plugins(&self.directory, &command).await
     }

@@ -53,7 +53,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 }
 
 /// The DaemonSet from MetalLB's manifest, for nodes that do not exist.
-pub(super) fn metallb(namespace: &str, arguments: &[&str]) -> Value {
+pub(crate) fn metallb(namespace: &str, arguments: &[&str]) -> Value {
     let labels = json!({"app": "metallb", "component": "speaker"});
     json!({
         "apiVersion": "apps/v1", "kind": "DaemonSet",

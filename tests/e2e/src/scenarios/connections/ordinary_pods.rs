@@ -6,12 +6,12 @@ use anyhow::{Result, ensure};
 use ironlb_lab::wait_for;
 use serde_json::json;
 
-use super::bgp_routes::pool;
-use super::connections::pod_on_every_node;
+use super::pod_on_every_node;
 use crate::cluster::PATIENCE;
 use crate::fabric::{self, Protection};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
+use crate::scenarios::bgp::routes::pool;
 use crate::{manifests, release};
 
 /// With BGP alone, so that pod failover sends pings.

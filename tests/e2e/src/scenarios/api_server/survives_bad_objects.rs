@@ -163,7 +163,7 @@ async fn unusual_services(ns: &TestNamespace<'_>) -> Result<()> {
 }
 
 /// The number of container restarts in all pods of ironlb. Waits until all pods are ready.
-pub(super) async fn restarts(cluster: &TestCluster) -> Result<i32> {
+pub(crate) async fn restarts(cluster: &TestCluster) -> Result<i32> {
     wait_for(PATIENCE, "every pod of ironlb to be ready", || async { restarts_of_ready(cluster).await.map(Some) }).await
 }
 
@@ -180,7 +180,7 @@ async fn restarts_of_ready(cluster: &TestCluster) -> Result<i32> {
 }
 
 /// Checks that no container of ironlb has restarted since `before`.
-pub(super) async fn no_restart(cluster: &TestCluster, before: i32) -> Result<()> {
+pub(crate) async fn no_restart(cluster: &TestCluster, before: i32) -> Result<()> {
     let now = restarts(cluster).await?;
     ensure!(now == before, "containers restarted {} times", now - before);
     Ok(())

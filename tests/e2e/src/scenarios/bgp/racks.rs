@@ -11,8 +11,8 @@ use ironlb_lab::{Neighbor, Node, Router, RouterConfig, wait_for};
 use kube::api::Api;
 use serde_json::json;
 
-use super::bgp_routes::pool;
-use super::bgp_settings::{PASSWORDS, has_condition, in_own_namespace, secret};
+use super::routes::pool;
+use super::settings::{PASSWORDS, has_condition, in_own_namespace, secret};
 use crate::cluster::PATIENCE;
 use crate::fabric::{self, CLUSTER_AS, Protection, ROUTERS_AS};
 use crate::namespace::TestNamespace;

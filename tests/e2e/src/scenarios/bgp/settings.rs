@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::Api;
 use serde_json::{Value, json};
 
-use super::bgp_routes::{count, paths, pool};
+use super::routes::{count, paths, pool};
 use crate::cluster::PATIENCE;
 use crate::fabric::{self, CLUSTER_AS, HOLD_TIME, ROUTERS_AS};
 use crate::namespace::{SCENARIO as LABEL, TestNamespace};
@@ -30,7 +30,7 @@ pub const SCENARIO: Scenario = Scenario {
 const OPEN: &str = "172.22.13.1";
 const HELD_BACK: &str = "172.22.13.2";
 /// The Secret that speakers may read by default.
-pub(super) const PASSWORDS: &str = "ironlb-bgp";
+pub(crate) const PASSWORDS: &str = "ironlb-bgp";
 /// The label for nodes that have a session with BIRD, and OpenELB's label for racks.
 const EDGE: &str = "e2e.ironlb.io/edge";
 const RACK: &str = "openelb.kubesphere.io/rack";
@@ -279,7 +279,7 @@ async fn wait_for_conf(ns: &TestNamespace<'_>, kind: &str, status: &str, message
     .await
 }
 
-pub(super) fn has_condition(
+pub(crate) fn has_condition(
     conditions: Option<Vec<Condition>>,
     kind: &str,
     status: &str,
@@ -301,7 +301,7 @@ async fn label(ns: &TestNamespace<'_>, node: &Node, labels: &[&str]) -> Result<(
     ns.cluster().site.kubectl(&command).await.map(drop)
 }
 
-pub(super) fn secret(ns: &TestNamespace<'_>, password: &str) -> String {
+pub(crate) fn secret(ns: &TestNamespace<'_>, password: &str) -> String {
     let metadata = json!({"name": PASSWORDS, "labels": {LABEL: ns.name()}});
     json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"password": password}})
         .to_string()
@@ -348,7 +348,7 @@ enabled = true
 }
 
 /// Applies a manifest in ironlb's own namespace. ironlb reads only that one.
-pub(super) async fn in_own_namespace(ns: &TestNamespace<'_>, manifest: &str) -> Result<()> {
+pub(crate) async fn in_own_namespace(ns: &TestNamespace<'_>, manifest: &str) -> Result<()> {
     let command = ["--namespace", release::NAMESPACE, "apply", "-f", "-"];
     ns.cluster().site.kubectl_with(&command, manifest).await.map(drop)
 }

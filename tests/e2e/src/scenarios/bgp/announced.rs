@@ -8,7 +8,7 @@ use ironlb_api::names::condition;
 use ironlb_lab::wait_for;
 use serde_json::{Value, json};
 
-use super::bgp_routes::{count, paths, pool};
+use super::routes::{count, paths, pool};
 use crate::cluster::PATIENCE;
 use crate::fabric::{self, Protection, ROUTERS_AS};
 use crate::namespace::TestNamespace;

@@ -4,11 +4,11 @@ use anyhow::{Result, ensure};
 use ironlb_api::names::condition;
 use ironlb_lab::wait_for;
 
-use super::explain::{Plugin, contains};
 use crate::cluster::PATIENCE;
 use crate::namespace::TestNamespace;
 use crate::owner;
 use crate::runner::Scenario;
+use crate::scenarios::diagnosis::explain::{Plugin, contains};
 
 /// Dynamic ARP Inspection has this effect if it does not know the addresses of an Eip.
 pub const SCENARIO: Scenario = Scenario {

@@ -192,7 +192,7 @@ spec: {{policyName: {name}, validationActions: [Deny]}}
 }
 
 /// The pod of the leading controller.
-pub(super) async fn leader(cluster: &TestCluster) -> Result<String> {
+pub(crate) async fn leader(cluster: &TestCluster) -> Result<String> {
     release::leader(cluster).await?.context("no controller leads")
 }
 

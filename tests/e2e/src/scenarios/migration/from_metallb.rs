@@ -7,8 +7,6 @@ use anyhow::{Context, Result, ensure};
 use ironlb_lab::wait_for;
 use serde_json::{Value, json};
 
-use super::connections::connecting_gives;
-use super::explain::{Plugin, contains};
 use crate::cluster::{CLIENT, PATIENCE};
 use crate::long_connection::LongConnection;
 use crate::namespace::{SCENARIO as LABEL, TestNamespace};
@@ -16,6 +14,8 @@ use crate::page::Page;
 use crate::release::{self, checkout};
 use crate::row::{self, Row, row};
 use crate::runner::Scenario;
+use crate::scenarios::connections::connecting_gives;
+use crate::scenarios::diagnosis::explain::{Plugin, contains};
 use crate::service_history::ServiceHistory;
 use crate::{owner, web};
 
@@ -224,7 +224,7 @@ async fn create_state(guide: &Guide<'_>) -> Result<()> {
     Ok(())
 }
 
-pub(super) async fn write_status(ns: &TestNamespace<'_>, name: &str, ingress: &Value) -> Result<()> {
+pub(crate) async fn write_status(ns: &TestNamespace<'_>, name: &str, ingress: &Value) -> Result<()> {
     let patch = json!({"status": {"loadBalancer": {"ingress": ingress}}}).to_string();
     let options = ["--subresource=status", "--field-manager=controller", "--type=merge", "--patch", &patch];
     ns.kubectl(&[["patch", "service", name].as_slice(), &options].concat()).await.map(drop)

@@ -76,7 +76,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         );
     }
     ns.event("refused", "StatusNotWritten").await?;
-    let found = super::commands::exec(ns, "doctor", 1).await?;
+    let found = crate::scenarios::diagnosis::commands::exec(ns, "doctor", 1).await?;
     ensure!(found.contains("ERROR StatusNotWritten") && found.contains("refused by the test"), "{found}");
 
     let label = format!("{LABEL}={}", ns.name());

@@ -61,7 +61,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 }
 
 /// Runs a command in a controller. Returns its standard output, if it ends with this code.
-pub(super) async fn exec(ns: &TestNamespace<'_>, command: &str, code: u8) -> Result<String> {
+pub(crate) async fn exec(ns: &TestNamespace<'_>, command: &str, code: u8) -> Result<String> {
     let script =
         format!("kubectl -n {NAMESPACE} exec deployment/ironlb-controller -- ironlb {command} && echo 0 || echo $?");
     let output = ns.cluster().site.shell(&ns.directory()?, &script).await?;

@@ -5,11 +5,11 @@ use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
-use super::explain::{Plugin, contains};
 use crate::cluster::{PATIENCE, TestCluster};
 use crate::namespace::TestNamespace;
 use crate::release::{self, NAMESPACE, RELEASE, checkout};
 use crate::runner::Scenario;
+use crate::scenarios::diagnosis::explain::{Plugin, contains};
 use crate::{owner, web};
 
 /// The last scenario of its site, because it removes ironlb.

@@ -81,13 +81,13 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 }
 
 /// Writes the `values.yaml` of docs/gitops.md into a directory.
-pub(super) async fn write_values(cluster: &TestCluster, directory: &Path) -> Result<()> {
+pub(crate) async fn write_values(cluster: &TestCluster, directory: &Path) -> Result<()> {
     let page = Page::read("docs/gitops.md")?;
     cluster.site.shell(directory, page.shell_after("## Eips and BGP objects in the values")?).await.map(drop)
 }
 
 /// Deletes the objects of the values.
-pub(super) async fn delete_objects(ns: &TestNamespace<'_>) -> Result<()> {
+pub(crate) async fn delete_objects(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&[["delete"].as_slice(), &OF_VALUES].concat()).await.map(drop)
 }
 

@@ -4,11 +4,11 @@ use anyhow::{Context, Result};
 use ironlb_api::names::{annotation, condition};
 use serde_json::json;
 
-use super::explain::contains;
 use crate::cluster::CLIENT;
 use crate::namespace::TestNamespace;
 use crate::row::{self, Row, row};
 use crate::runner::Scenario;
+use crate::scenarios::diagnosis::explain::contains;
 use crate::web;
 
 /// The first Service asks for its address as Envoy Gateway does.

@@ -9,7 +9,7 @@ use crate::cluster::{PATIENCE, TestCluster};
 use crate::failover::{self, Failover};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::scenarios::restart_without_api_server::{kept_snapshot_is_used, snapshots_are_kept};
+use crate::scenarios::api_server::restart_without_api_server::{kept_snapshot_is_used, snapshots_are_kept};
 use crate::{handover, owner, release, web};
 
 /// All processes of the node are killed at once.

@@ -1,7 +1,7 @@
 //! An owner hands over before it stops: its node shuts down, gets the exclude label, or is drained. Then all nodes are
 //! drained.
 //!
-//! [`super::connections::layer2`] tests open connections.
+//! [`crate::scenarios::connections::layer2`] tests open connections.
 
 use std::net::Ipv4Addr;
 

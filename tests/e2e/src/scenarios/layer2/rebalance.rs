@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::explain::{Plugin, contains};
 use crate::cluster::TestCluster;
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
+use crate::scenarios::diagnosis::explain::{Plugin, contains};
 use crate::{owner, row};
 
 /// Two of three nodes are drained and come back.

@@ -1,0 +1,6 @@
+//! What commands, Events and metrics tell an operator.
+
+pub mod commands;
+pub mod explain;
+pub mod monitoring;
+pub mod reported_once;
