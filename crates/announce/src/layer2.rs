@@ -8,7 +8,7 @@ use ironlb_model::{Candidacy, EipName, InterfaceName, NodeName, NodeSet, Service
 
 use crate::candidates::Candidates;
 use crate::elect::{VipCandidates, elect, rank};
-use crate::judge::Judge;
+use crate::eligibility::Judge;
 use crate::reporter::reports_for;
 use crate::serving::{unserved, without_pod_on};
 use crate::vips::Vip;

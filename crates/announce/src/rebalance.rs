@@ -8,7 +8,7 @@ use ironlb_model::{NodeName, NodeSet, ServiceId, Snapshot, Timestamp};
 
 use crate::candidates::Candidates;
 use crate::elect::best_of;
-use crate::judge::Judge;
+use crate::eligibility::Judge;
 use crate::vips::{Vip, vips};
 use crate::{ExcludeLabel, LocalView, Memory};
 

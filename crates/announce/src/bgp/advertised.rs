@@ -11,7 +11,7 @@ use super::identity::{default_conf, rack_of};
 use super::routers::Routers;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
-use crate::judge::{Judge, Judgment};
+use crate::eligibility::{Judge, Judgment};
 use crate::kube_proxy::LONGEST_WAIT;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
@@ -233,8 +233,8 @@ impl<'a> Inputs<'a> {
             return None;
         }
 
-        // A router without a session to a node with a ready pod may reach that pod only by its default route. The longest
-        // prefix wins regardless of preference, so this node must withdraw its route before its own pod ends.
+        // A router without a session to a node with a ready pod may reach that pod only by its default route. The
+        // longest prefix wins regardless of preference, so this node must withdraw its route before its own pod ends.
         let do_all_routers_switch = served_by.iter().all(|others| others.overlap(successors).is_some());
         let limit = if do_all_routers_switch { LONGEST_WAIT } else { SHUTDOWN_WAIT };
         // The short limit can begin to apply later, when the last ready pod leaves the rack.
