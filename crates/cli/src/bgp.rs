@@ -2,7 +2,7 @@
 
 use anyhow::anyhow;
 use ironlb_api::{SpeakerSession, SpeakerStatus};
-use ironlb_k8s::once::{SpeakerStatuses, speaker_statuses};
+use ironlb_k8s::read_once::{SpeakerStatuses, speaker_statuses};
 use ironlb_model::NodeName;
 use jiff::Timestamp;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Parser;
-use ironlb_k8s::once;
+use ironlb_k8s::read_once;
 use ironlb_k8s::{Clients, ClusterArgs, Selection, Source, TrustedNamespaces};
 use ironlb_model::well_known::USUAL_NAMESPACES;
 use ironlb_model::{Controller, Missing, ServiceSelection, Settings};
@@ -63,7 +63,8 @@ impl Running {
     /// The namespaces in which the running controller looks for other load balancers, or else the defaults.
     pub(crate) fn trusted(&self) -> TrustedNamespaces {
         let controller = self.controller.as_ref();
-        let own = controller.and_then(|c| c.deployment.split_once('/')).map_or(once::DEFAULT_NAMESPACE, |(own, _)| own);
+        let own =
+            controller.and_then(|c| c.deployment.split_once('/')).map_or(read_once::DEFAULT_NAMESPACE, |(own, _)| own);
         let others =
             controller.and_then(|c| parse_known_flags(&c.arguments)).map(|known| known.other_load_balancer_namespaces);
         let others = others.unwrap_or_else(|| USUAL_NAMESPACES.map(str::to_owned).into());
@@ -82,7 +83,7 @@ impl Connection {
 
     /// The settings given on the command line, or else those of the running controller, or else the defaults.
     pub(crate) async fn settings(&self, client: &Client) -> Running {
-        self.resolve_settings(once::controller(client, self.namespace()).await)
+        self.resolve_settings(read_once::controller(client, self.namespace()).await)
     }
 
     fn resolve_settings(&self, found: Result<Option<Controller>, Missing>) -> Running {

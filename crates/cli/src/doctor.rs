@@ -7,7 +7,7 @@ mod tcp;
 
 use std::process::ExitCode;
 
-use ironlb_k8s::once::read_endpoints;
+use ironlb_k8s::read_once::read_endpoints;
 
 use crate::cluster::Connection;
 use crate::facts::ClusterFacts;

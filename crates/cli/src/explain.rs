@@ -6,7 +6,7 @@ mod words;
 
 use anyhow::bail;
 use ironlb_diagnose::{Explanation, explain};
-use ironlb_k8s::once::{EndpointsOf, leader, read_cluster};
+use ironlb_k8s::read_once::{EndpointsOf, leader, read_cluster};
 use ironlb_model::{Leader, Missing, Part, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running};

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use ironlb_api::SpeakerStatus;
 use ironlb_diagnose::{Installation, SessionDetails, SpeakerDetails};
 use ironlb_k8s::Clients;
-use ironlb_k8s::once::{Details, EndpointsOf, SpeakerStatuses, leader, read_cluster, read_details};
+use ironlb_k8s::read_once::{Details, EndpointsOf, SpeakerStatuses, leader, read_cluster, read_details};
 use ironlb_model::well_known::condition::READY;
 use ironlb_model::{Missing, Part, SessionError, Snapshot};
 use jiff::Timestamp;

@@ -9,7 +9,7 @@ use anyhow::{anyhow, bail};
 use ironlb_announce::{ExcludeLabel, Move, rebalance};
 use ironlb_diagnose::counted;
 use ironlb_k8s::Writer;
-use ironlb_k8s::once::{EndpointsOf, read_cluster, read_speaker_set};
+use ironlb_k8s::read_once::{EndpointsOf, read_cluster, read_speaker_set};
 use ironlb_model::well_known::annotation;
 use ironlb_model::{NodeName, Snapshot};
 use kube::Client;

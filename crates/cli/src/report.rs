@@ -12,7 +12,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::{StreamExt, stream};
 use ironlb_k8s::client::WatchError;
-use ironlb_k8s::once::{POD_LABELS, raw, read_endpoints};
+use ironlb_k8s::read_once::{POD_LABELS, raw, read_endpoints};
 use ironlb_model::ServiceId;
 use ironlb_translate::POLICY_KEY;
 use jiff::Timestamp;

@@ -9,7 +9,7 @@
 //! - [`poll`] reads Secrets and ConfigMaps by name.
 //! - [`search`] finds OpenELB and other load balancers.
 //! - [`Stores`] makes a snapshot from the watches, the polled objects and the search.
-//! - [`once`] reads the cluster once, for the commands.
+//! - [`read_once`] reads the cluster once, for the commands.
 //! - [`mod@write`] sends patches and Events, and installs the CRDs.
 //! - [`leases`] elects the active controller, and finds the speakers that have stopped.
 //!
@@ -26,8 +26,8 @@ mod args;
 pub mod client;
 pub mod leases;
 mod metrics;
-pub mod once;
 pub mod poll;
+pub mod read_once;
 pub mod search;
 mod stores;
 mod sync;

@@ -8,7 +8,7 @@ mod migration;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_k8s::once::Details;
+use ironlb_k8s::read_once::Details;
 use ironlb_model::{
     Controller, Leader, Missing, OtherLoadBalancer, Part, PodState, Product, ServiceDetails, Settings, Snapshot,
     SpeakerSet,

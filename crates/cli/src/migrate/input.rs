@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use anyhow::{Context, bail};
 use ironlb_k8s::client::WatchError;
-use ironlb_k8s::once::raw;
+use ironlb_k8s::read_once::raw;
 use ironlb_migrate::documents::File;
 use ironlb_migrate::render::OBJECTS;
 use ironlb_migrate::{Level, Notes, USUAL_NAMESPACE, is_running_controller, is_speaker};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use ironlb_k8s::once::{self, EndpointsOf};
+use ironlb_k8s::read_once::{self, EndpointsOf};
 use ironlb_k8s::{Outcome, Scope, Stores, TrustedNamespaces, Writer};
 use ironlb_model::{ServicePatch, Settings, Snapshot};
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ async fn all_snapshots(server: &Server, namespace: &str) -> Result<[Snapshot; 3]
     let trusted = TrustedNamespaces { own: namespace.to_owned(), others: Vec::new() };
     let client = server.clients().await?.ordinary;
     let speaker = first_snapshot(server, namespace, Scope::speaker()).await?;
-    let view = once::read_cluster(&client, &Settings::default(), &trusted, EndpointsOf::None).await;
+    let view = read_once::read_cluster(&client, &Settings::default(), &trusted, EndpointsOf::None).await;
     assert_eq!(view.missing, []);
     Ok([speaker, view.snapshot, first_snapshot(server, namespace, Scope::controller()).await?])
 }
@@ -74,7 +74,7 @@ async fn objects_of_a_tenant_are_no_sign_of_a_load_balancer() -> Result<()> {
     for snapshot in all_snapshots(&server, "with-tenants").await? {
         assert_eq!((snapshot.openelb, snapshot.late_openelb, snapshot.other_load_balancers), (vec![], vec![], vec![]));
     }
-    assert!(once::controller(&server.clients().await?.ordinary, None).await.is_ok_and(|found| found.is_none()));
+    assert!(read_once::controller(&server.clients().await?.ordinary, None).await.is_ok_and(|found| found.is_none()));
 
     // The tenant's objects do not hide the real ones of the same name.
     apply(&server, &workload("DaemonSet", "with-tenants", "speaker"))?;
@@ -82,7 +82,8 @@ async fn objects_of_a_tenant_are_no_sign_of_a_load_balancer() -> Result<()> {
     assert_eq!(found.iter().map(|other| other.object.as_str()).collect::<Vec<_>>(), ["DaemonSet with-tenants/speaker"]);
     apply(&server, &workload("Deployment", "with-tenants", "ironlb-controller"))?;
     server.apply_chart("with-tenants", &["templates/controller-rbac.yaml"])?;
-    let controller = once::controller(&server.clients().await?.ordinary, None).await.map_err(|e| anyhow!(e.error))?;
+    let controller =
+        read_once::controller(&server.clients().await?.ordinary, None).await.map_err(|e| anyhow!(e.error))?;
     assert_eq!(controller.context("a controller")?.deployment, "with-tenants/ironlb-controller");
     Ok(())
 }
@@ -225,7 +226,7 @@ async fn without_a_leader_the_command_line_finds_silent_speakers_itself() -> Res
     tokio::time::sleep(Duration::from_secs(3)).await;
     let trusted = TrustedNamespaces { own: NAMESPACE.to_owned(), others: Vec::new() };
     let ready = async || {
-        let view = once::read_cluster(&client, &Settings::default(), &trusted, EndpointsOf::None).await;
+        let view = read_once::read_cluster(&client, &Settings::default(), &trusted, EndpointsOf::None).await;
         nodes.map(|node| view.snapshot.has_speaker(&node.into()))
     };
     assert_eq!(ready().await, [true, false, false]);

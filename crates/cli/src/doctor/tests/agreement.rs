@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_diagnose::{explain, overview};
-use ironlb_k8s::once::Details;
+use ironlb_k8s::read_once::Details;
 use ironlb_model::{
     ADDRESS_ASSIGNED, ANNOUNCED, Condition, ConditionStatus, Event, EventType, NodeName, ObjectRef, Reason, Severity,
     Snapshot, Timestamp, WallTime,
