@@ -26,7 +26,7 @@ use tokio::time::timeout;
 pub use self::details::{Details, POD_LABELS, SpeakerStatuses, read_details, read_speaker_set, speaker_statuses};
 use crate::client::throttle::Throttle;
 use crate::client::{REQUEST_TIMEOUT, WatchError, answered};
-use crate::leases::silence::lease_name;
+use crate::leases::expiry::lease_name;
 use crate::search::trusted::{TrustedNamespaces, namespaces_with};
 use crate::search::{openelb, other_load_balancers};
 use crate::sync::Signal;

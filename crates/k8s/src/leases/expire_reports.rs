@@ -1,4 +1,4 @@
-//! The leader marks the report of a speaker that no longer renews its Lease as expired. `silence.rs` has the rules.
+//! The leader marks the report of a speaker that no longer renews its Lease as expired. `expiry.rs` has the rules.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -9,8 +9,8 @@ use ironlb_model::NodeName;
 use kube::Client;
 use tracing::{debug, info, warn};
 
+use crate::leases::expiry::{LIST_INTERVAL, Silence};
 use crate::leases::leadership::Leadership;
-use crate::leases::silence::{LIST_INTERVAL, Silence};
 use crate::leases::speaker_leases::{Observer, ready_nodes};
 use crate::stores::Stores;
 use crate::write::Writer;

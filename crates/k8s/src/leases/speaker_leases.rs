@@ -1,5 +1,5 @@
 //! The Leases by which speakers show that they run. A speaker renews its own, and an observer lists them all.
-//! `silence.rs` has the rules, and `docs/design/speaker-leases.md` the reasons.
+//! `expiry.rs` has the rules, and `docs/design/speaker-leases.md` the reasons.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -23,7 +23,7 @@ use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
 use tracing::{debug, info, warn};
 
 use crate::client::{WatchError, answered};
-use crate::leases::silence::{EXPIRES_AFTER, LIST_INTERVAL, Leases, RENEW_INTERVAL, Renewal, Silence, lease_name};
+use crate::leases::expiry::{EXPIRES_AFTER, LIST_INTERVAL, Leases, RENEW_INTERVAL, Renewal, Silence, lease_name};
 use crate::sync::{Signal, locked, send_if_changed};
 use crate::watch::kind::{Kind, Summaries};
 use crate::watch::store::Store;
