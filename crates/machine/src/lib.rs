@@ -8,11 +8,11 @@
 //! Invariants:
 //! - a speaker announces only while it has the lock of its node, or after the speaker with the lock has not answered
 //!   for 5 s;
-//! - each step of the life cycle ends, whatever the routers and other speakers do;
+//! - each step of the lifecycle ends, whatever the routers and other speakers do;
 //! - [`Speaker::poll_timeout`] returns every deadline;
 //! - nothing is decided before there is a snapshot.
 //!
-//! Start reading at [`Speaker`], then `speaker/life.rs`.
+//! Start reading at [`Speaker`], then `speaker/lifecycle.rs`.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::missing_errors_doc)]

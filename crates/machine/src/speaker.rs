@@ -1,7 +1,7 @@
 //! The state machine of a speaker: its inputs, and its decisions.
 
 mod lans;
-mod life;
+mod lifecycle;
 mod report;
 mod view;
 
@@ -14,7 +14,7 @@ use ironlb_announce::{Boot, ExcludeLabel, Memory, Objects, Snapshot, Step, step,
 use ironlb_membership::{Config, Keys, Lan};
 use ironlb_model::{EndpointsMap, InterfaceName, Interfaces, Node, Taken, Timestamp, WallTime};
 
-use self::life::{Life, RingExit, Sessions};
+use self::lifecycle::{Lifecycle, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
 use crate::conflicts::HeardConflicts;
 use crate::planned_moves::PlannedMoves;
@@ -56,7 +56,7 @@ pub struct Speaker {
     exclude_label: ExcludeLabel,
     now: Timestamp,
     started: Timestamp,
-    life: Life,
+    lifecycle: Lifecycle,
     is_ready: bool,
     /// The end of the wait for the first rules.
     rules_deadline: Option<Timestamp>,
@@ -118,7 +118,7 @@ impl Speaker {
             exclude_label,
             now,
             started: now,
-            life: Life::Starting,
+            lifecycle: Lifecycle::Starting,
             is_ready: false,
             rules_deadline: None,
             ring_exit: None,
@@ -372,7 +372,7 @@ impl Speaker {
     fn delay_planned_move(&mut self, snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
         self.planned_moves.update(&snapshot, &self.config.node, self.facts.passed_request, self.now);
         // A node without rules gets no probes, and a speaker that exits has no time.
-        if self.facts.forwards.is_empty() || matches!(self.life, Life::Leaving { .. }) {
+        if self.facts.forwards.is_empty() || matches!(self.lifecycle, Lifecycle::Leaving { .. }) {
             self.planned_moves.end_wait();
         }
         self.planned_moves.without_waiting_request(snapshot)
@@ -380,7 +380,7 @@ impl Speaker {
 
     /// Decides, if this speaker announces. Returns when the decision may change without an input.
     fn decide(&mut self) -> Option<Timestamp> {
-        if !self.life.announces() {
+        if !self.lifecycle.announces() {
             return None;
         }
         let snapshot = self.snapshot.clone()?;
@@ -404,7 +404,7 @@ impl Speaker {
         }
 
         let wake_at = step.wake_at;
-        if self.life.reports() {
+        if self.lifecycle.reports() {
             self.publish_decision(snapshot, step);
         }
         wake_at
@@ -413,9 +413,10 @@ impl Speaker {
     fn publish_decision(&mut self, snapshot: Arc<Snapshot>, mut step: Step) {
         let heard = self.heard_nodes(&snapshot);
         let mut report = self.report(&snapshot, &heard, &mut step.announcements);
-        let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims().into(), self.keys.used()));
-        let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
-        if !self.life.runs_bgp() {
+        let kept =
+            matches!(self.lifecycle, Lifecycle::Announcing { .. }).then(|| (self.claims().into(), self.keys.used()));
+        let runs_bgp = self.lifecycle.runs_bgp() && !self.waits_for_rules();
+        if !self.lifecycle.runs_bgp() {
             // A speaker that exits may have no successor, because its node may be shutting down.
             report.shared.bgp.kept.clear();
         }

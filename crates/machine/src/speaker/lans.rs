@@ -8,7 +8,7 @@ use ironlb_announce::{Announcements, Snapshot, WithholdCause};
 use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
 use ironlb_model::{Candidacy, Interface, InterfaceName, MacAddr, NodeName, Prefix, Taken};
 
-use super::{Life, Speaker};
+use super::{Lifecycle, Speaker};
 use crate::{Event, HandOver, Output};
 
 /// The shortest time between two defenses of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227
@@ -107,7 +107,7 @@ impl Speaker {
     }
 
     fn add_lan(&mut self, interface: &InterfaceName) {
-        if !self.lans.contains_key(interface) && !matches!(self.life, Life::Leaving { .. }) {
+        if !self.lans.contains_key(interface) && !matches!(self.lifecycle, Lifecycle::Leaving { .. }) {
             let mut lan = Lan::new(self.config.clone(), self.now);
             lan.set_link(self.now, self.link(interface));
             self.lans.insert(interface.clone(), lan);

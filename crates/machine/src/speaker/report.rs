@@ -7,7 +7,7 @@ use std::time::Duration;
 use ironlb_announce::{Announcements, MAX_OWNED, Snapshot, drain};
 use ironlb_model::{Carrier, InterfaceName, LanReport, NodeName, SpeakerReport, WallTime};
 
-use super::{Life, Speaker};
+use super::{Lifecycle, Speaker};
 use crate::{MissingHellos, Report};
 
 impl MissingHellos {
@@ -100,7 +100,7 @@ impl Speaker {
         let mut hears = BTreeMap::new();
         // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on
         // another LAN.
-        if matches!(self.life, Life::Leaving { .. })
+        if matches!(self.lifecycle, Lifecycle::Leaving { .. })
             && let Some(last) = snapshot.speakers.get(&self.config.node)
         {
             for name in &last.lans {

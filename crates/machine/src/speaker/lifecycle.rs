@@ -1,4 +1,4 @@
-//! The life cycle of a speaker: the lock of its node, readiness, and the end. `docs/design/upgrade.md` describes all
+//! The lifecycle of a speaker: the lock of its node, readiness, and the end. `docs/design/upgrade.md` describes all
 //! steps.
 
 use std::time::Duration;
@@ -47,7 +47,7 @@ const RINGS_CHANGE_WITHIN: Duration = Duration::from_secs(2);
 ///                   Standby <- HandingOver
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Life {
+pub(super) enum Lifecycle {
     /// There is no snapshot yet. The speaker takes the lock only if it is free.
     Starting,
     /// It has asked another speaker for the lock. At the deadline it announces without the lock.
@@ -87,7 +87,7 @@ pub(super) enum RingExit {
     Done,
 }
 
-impl Life {
+impl Lifecycle {
     pub(super) fn announces(self) -> bool {
         matches!(self, Self::Announcing { .. } | Self::HandingOver { .. } | Self::Leaving { .. })
     }
@@ -102,7 +102,7 @@ impl Life {
     }
 }
 
-/// What the life cycle needs of the last BGP plan.
+/// What the lifecycle needs of the last BGP plan.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Sessions {
     are_all_up: bool,
@@ -125,8 +125,8 @@ impl Sessions {
 
 impl Speaker {
     pub(super) fn adopt(&mut self, claims: &HandOver, is_handed_over: bool) {
-        if matches!(self.life, Life::Starting | Life::Asking(_) | Life::Standby(_)) {
-            self.life = Life::Announcing { since: self.now };
+        if matches!(self.lifecycle, Lifecycle::Starting | Lifecycle::Asking(_) | Lifecycle::Standby(_)) {
+            self.lifecycle = Lifecycle::Announcing { since: self.now };
             // After a hand-over, the rules of the old speaker stay until this one is ready.
             self.rules_deadline = (!is_handed_over).then(|| self.now + RULES_WITHIN);
             self.adopt_claims(claims, is_handed_over);
@@ -143,24 +143,26 @@ impl Speaker {
 
     /// A speaker that leaves gives no answer. Its lock is free in a few seconds.
     pub(super) fn begin_hand_over(&mut self) {
-        if matches!(self.life, Life::Announcing { .. }) {
-            self.life = Life::HandingOver { until: self.now + CLOSE_WITHIN, is_terminated: false };
+        if matches!(self.lifecycle, Lifecycle::Announcing { .. }) {
+            self.lifecycle = Lifecycle::HandingOver { until: self.now + CLOSE_WITHIN, is_terminated: false };
             self.outputs.push_back(Output::CloseBgp { keeps_routes: true });
         }
     }
 
     pub(super) fn on_sessions_closed(&mut self) {
-        if let Life::HandingOver { until, .. } | Life::Leaving { bgp: Closing::Until(until), .. } = &mut self.life {
+        if let Lifecycle::HandingOver { until, .. } | Lifecycle::Leaving { bgp: Closing::Until(until), .. } =
+            &mut self.lifecycle
+        {
             *until = self.now;
         }
     }
 
     pub(super) fn terminate(&mut self) {
-        match &mut self.life {
-            Life::Starting | Life::Asking(_) | Life::Standby(_) => self.exit(),
-            Life::HandingOver { is_terminated, .. } => *is_terminated = true,
-            Life::Announcing { .. } => self.begin_leaving(),
-            Life::Leaving { .. } | Life::Ended => {}
+        match &mut self.lifecycle {
+            Lifecycle::Starting | Lifecycle::Asking(_) | Lifecycle::Standby(_) => self.exit(),
+            Lifecycle::HandingOver { is_terminated, .. } => *is_terminated = true,
+            Lifecycle::Announcing { .. } => self.begin_leaving(),
+            Lifecycle::Leaving { .. } | Lifecycle::Ended => {}
         }
     }
 
@@ -185,7 +187,7 @@ impl Speaker {
             _ => self.now,
         };
 
-        self.life = Life::Leaving { is_drained, bgp: Closing::At(close_at) };
+        self.lifecycle = Lifecycle::Leaving { is_drained, bgp: Closing::At(close_at) };
         for lan in self.lans.values_mut() {
             lan.leave(self.now);
         }
@@ -214,38 +216,40 @@ impl Speaker {
 
     /// When [`Speaker::advance_lifecycle`] has something to do.
     pub(super) fn life_deadline(&self) -> Option<Timestamp> {
-        match self.life {
-            Life::Starting | Life::Ended => None,
+        match self.lifecycle {
+            Lifecycle::Starting | Lifecycle::Ended => None,
             // Each LAN ends by itself.
-            Life::Leaving { bgp: Closing::Done, .. } => self.keeps_tables_until(),
-            Life::Asking(deadline) | Life::Standby(deadline) => deadline,
-            Life::Announcing { since } => (!self.is_ready && self.sessions.is_some()).then(|| since + SESSIONS_WITHIN),
-            Life::HandingOver { until, .. } => Some(until),
-            Life::Leaving { bgp: Closing::At(at) | Closing::Until(at), .. } => Some(at),
+            Lifecycle::Leaving { bgp: Closing::Done, .. } => self.keeps_tables_until(),
+            Lifecycle::Asking(deadline) | Lifecycle::Standby(deadline) => deadline,
+            Lifecycle::Announcing { since } => {
+                (!self.is_ready && self.sessions.is_some()).then(|| since + SESSIONS_WITHIN)
+            }
+            Lifecycle::HandingOver { until, .. } => Some(until),
+            Lifecycle::Leaving { bgp: Closing::At(at) | Closing::Until(at), .. } => Some(at),
         }
     }
 
-    /// Takes the steps of the life cycle that are due.
+    /// Takes the steps of the lifecycle that are due.
     pub(super) fn advance_lifecycle(&mut self) {
         let is_due = self.life_deadline().is_some_and(|at| at <= self.now);
         let is_complete = !self.facts.rules_pending && self.sessions.is_some_and(|sessions| sessions.are_all_up);
 
-        match self.life {
-            Life::Starting if self.snapshot.is_some() => {
-                self.life = Life::Asking(Some(self.now + TAKE_WITHIN));
+        match self.lifecycle {
+            Lifecycle::Starting if self.snapshot.is_some() => {
+                self.lifecycle = Lifecycle::Asking(Some(self.now + TAKE_WITHIN));
                 self.outputs.push_back(Output::TakeLock { asks: true });
             }
-            Life::Asking(_) if is_due => {
-                self.life = Life::Asking(None);
+            Lifecycle::Asking(_) if is_due => {
+                self.lifecycle = Lifecycle::Asking(None);
                 self.outputs.push_back(Output::SkipLock);
             }
-            Life::Announcing { .. } if is_due || is_complete => self.become_ready(),
-            Life::HandingOver { is_terminated, .. } if is_due => self.hand_over(is_terminated),
-            Life::Standby(_) if is_due => {
-                self.life = Life::Standby(None);
+            Lifecycle::Announcing { .. } if is_due || is_complete => self.become_ready(),
+            Lifecycle::HandingOver { is_terminated, .. } if is_due => self.hand_over(is_terminated),
+            Lifecycle::Standby(_) if is_due => {
+                self.lifecycle = Lifecycle::Standby(None);
                 self.outputs.push_back(Output::TakeLock { asks: false });
             }
-            Life::Leaving { is_drained, bgp } => self.continue_leaving(is_drained, bgp),
+            Lifecycle::Leaving { is_drained, bgp } => self.continue_leaving(is_drained, bgp),
             _ => {}
         }
     }
@@ -268,7 +272,7 @@ impl Speaker {
         self.memory = Memory { follows_another: true, ..Memory::default() };
         self.planned_moves = PlannedMoves::default();
 
-        self.life = Life::Standby(Some(self.now + LEFT_TO_OTHER));
+        self.lifecycle = Lifecycle::Standby(Some(self.now + LEFT_TO_OTHER));
         self.outputs.push_back(Output::GiveLock(claims));
 
         // The container of the old pod may have restarted and asked. Kubernetes stops that pod only when this one is
@@ -290,7 +294,7 @@ impl Speaker {
             Closing::Until(until) if until <= self.now => Closing::Done,
             waiting => waiting,
         };
-        self.life = Life::Leaving { is_drained, bgp };
+        self.lifecycle = Lifecycle::Leaving { is_drained, bgp };
 
         self.advance_ring_exit();
         if bgp == Closing::Done && self.lans.is_empty() && self.keeps_tables_until().is_none() {
@@ -301,7 +305,7 @@ impl Speaker {
     }
 
     fn exit(&mut self) {
-        self.life = Life::Ended;
+        self.lifecycle = Lifecycle::Ended;
         self.outputs.push_back(Output::Exit);
     }
 }
