@@ -3,7 +3,8 @@
 //!
 //! [`Speaker`] gets the objects, the interfaces, frames, the lock of the node, signals and the time. It returns
 //! answers, hellos, the BGP plan, the report, readiness and the end of the process. Crate `announce` says what should
-//! be announced, and crate `membership` is the protocol on each LAN. [`Pace`] says when a report or a file is written.
+//! be announced, and crate `membership` is the protocol on each LAN. [`WriteThrottle`] says when a report or a file is
+//! written.
 //!
 //! Invariants:
 //! - a speaker announces only while it has the lock of its node, or after the speaker with the lock has not answered
@@ -21,11 +22,11 @@ mod cluster_link;
 mod conflicts;
 mod hand_over;
 mod io;
-mod pace;
 mod planned_moves;
 mod speaker;
+mod write_throttle;
 
 pub use hand_over::HandOver;
 pub use io::{Decision, Event, Input, LocalFacts, MissingHellos, Output, Report, Staleness};
-pub use pace::Pace;
 pub use speaker::{Speaker, pause_after};
+pub use write_throttle::WriteThrottle;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ironlb_host::{Backoff, clock};
 use ironlb_k8s::watch::kind::OwnStatus;
 use ironlb_k8s::{Outcome, Stores, Writer};
-use ironlb_machine::{HandOver, Pace};
+use ironlb_machine::{HandOver, WriteThrottle};
 use ironlb_model::{HelloKey, NodeName, SpeakerSummary, WallTime};
 use ironlb_telemetry::fields;
 use tokio::task::JoinSet;
@@ -51,14 +51,14 @@ impl Target {
         }
     }
 
-    fn pace(&self) -> Pace<Content> {
+    fn throttle(&self) -> WriteThrottle<Content> {
         match self {
             // Chosen: 100 speakers write at most 50 times a second. The sessions count a new route within the delay.
-            Self::Speaker => Pace::new(Duration::from_secs(2)).with_delay(Duration::from_millis(300)),
-            Self::Summary => Pace::new(Duration::from_secs(2)),
-            Self::Claims | Self::Keys => Pace::new(Duration::ZERO),
+            Self::Speaker => WriteThrottle::new(Duration::from_secs(2)).with_delay(Duration::from_millis(300)),
+            Self::Summary => WriteThrottle::new(Duration::from_secs(2)),
+            Self::Claims | Self::Keys => WriteThrottle::new(Duration::ZERO),
             // Chosen: 10,000 Services are about 4 MB, and a restart seldom needs the changes of the last seconds.
-            Self::Snapshot => Pace::new(Duration::from_secs(5)),
+            Self::Snapshot => WriteThrottle::new(Duration::from_secs(5)),
         }
     }
 }
@@ -89,7 +89,7 @@ enum Failure {
 /// The writes of one target so far.
 #[derive(Debug)]
 struct History {
-    pace: Pace<Content>,
+    throttle: WriteThrottle<Content>,
     /// The status that the last successful write sent.
     sent: Option<Arc<OwnStatus>>,
     backoff: Backoff,
@@ -102,7 +102,7 @@ struct History {
 impl History {
     fn new(target: &Target) -> Self {
         Self {
-            pace: target.pace(),
+            throttle: target.throttle(),
             sent: None,
             backoff: Backoff::new(RETRIES[0], RETRIES[1]),
             unknown: 0,
@@ -125,7 +125,7 @@ impl History {
             Ok(status) => {
                 (self.sent, self.unknown, self.problem) = (status.map(Arc::new), 0, None);
                 self.backoff.succeeded();
-                return self.pace.end(Ok(()), clock::now());
+                return self.throttle.end(Ok(()), clock::now());
             }
             Err(Failure::Refused(message)) => (Some(message), REFUSED_RETRY),
             Err(Failure::Unknown(message)) => {
@@ -145,7 +145,7 @@ impl History {
             );
             self.problem = Some((message, clock::wall_time()));
         }
-        self.pace.end(Err(self.backoff.failed() + extra_wait), clock::now());
+        self.throttle.end(Err(self.backoff.failed() + extra_wait), clock::now());
     }
 }
 
@@ -179,7 +179,7 @@ impl Writes {
         for (target, content) in wanted {
             let mut history = before.remove(&target).unwrap_or_else(|| History::new(&target));
             let has_drifted = corrects_drift && history.has_drifted(self.places.stored(&target));
-            if let Some(content) = history.pace.begin(content, has_drifted, clock::now()).cloned() {
+            if let Some(content) = history.throttle.begin(content, has_drifted, clock::now()).cloned() {
                 let places = Arc::clone(&self.places);
                 let target = target.clone();
                 self.tasks.spawn(async move { (target, places.write(content).await) });
@@ -208,7 +208,7 @@ impl Writes {
 
     /// Returns when [`Writes::set_wanted`] must be called again. Cancel safe.
     pub(crate) async fn changed(&mut self) {
-        let due = self.targets.values().filter_map(|history| history.pace.poll_timeout()).min();
+        let due = self.targets.values().filter_map(|history| history.throttle.poll_timeout()).min();
         tokio::select! {
             Some(ended) = self.tasks.join_next() => {
                 // A panic of a write is a bug, and the next process starts anew.

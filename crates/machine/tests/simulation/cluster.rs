@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, Objects, Snapshot};
-use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Pace, Speaker};
+use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Speaker, WriteThrottle};
 use ironlb_membership::{Config, Hello, Keys, Notice, RemarkKind, Timing};
 use ironlb_model::{
     Endpoints, EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Reducer, SpeakerReport, SplitMix64,
@@ -137,7 +137,7 @@ pub(crate) struct Process {
     /// Set while it waits for the lock. True if it asks for it.
     taking: Option<bool>,
     has_given_lock: bool,
-    report: Pace<SpeakerReport>,
+    report: WriteThrottle<SpeakerReport>,
     is_connected: bool,
     /// When it last reached the API server, by its own clock.
     contact_at: Timestamp,
@@ -710,7 +710,7 @@ impl Cluster {
             },
             taking: None,
             has_given_lock: false,
-            report: Pace::new(Duration::from_secs(2)),
+            report: WriteThrottle::new(Duration::from_secs(2)),
             is_connected: false,
             contact_at: now,
             lags: true,

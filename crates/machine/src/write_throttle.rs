@@ -12,7 +12,7 @@ const CORRECT_AFTER: Duration = Duration::from_secs(10);
 
 /// The writes of one object or file.
 #[derive(Debug, Clone)]
-pub struct Pace<T> {
+pub struct WriteThrottle<T> {
     interval: Duration,
     delay: Duration,
     /// Since when the content differs from the last write.
@@ -24,7 +24,7 @@ pub struct Pace<T> {
     waits_until: Option<Timestamp>,
 }
 
-impl<T: PartialEq> Pace<T> {
+impl<T: PartialEq> WriteThrottle<T> {
     /// Nothing is written yet. `interval`: the shortest time between two writes.
     #[must_use]
     pub fn new(interval: Duration) -> Self {
@@ -45,7 +45,7 @@ impl<T: PartialEq> Pace<T> {
         Self { delay, ..self }
     }
 
-    /// Returns the content if it must be written now. Call [`Pace::end`] after that write.
+    /// Returns the content if it must be written now. Call [`WriteThrottle::end`] after that write.
     ///
     /// `has_drifted`: the target does not have what the last successful write sent.
     pub fn begin(&mut self, content: T, has_drifted: bool, now: Timestamp) -> Option<&T> {
@@ -77,7 +77,7 @@ impl<T: PartialEq> Pace<T> {
         Some(self.writing.insert(content))
     }
 
-    /// The write has ended. The error is the wait before the next attempt. Call [`Pace::begin`] again.
+    /// The write has ended. The error is the wait before the next attempt. Call [`WriteThrottle::begin`] again.
     pub fn end(&mut self, outcome: Result<(), Duration>, now: Timestamp) {
         self.written = match (self.writing.take(), outcome) {
             (Some(content), Ok(())) => Some((content, now)),
@@ -87,7 +87,7 @@ impl<T: PartialEq> Pace<T> {
         self.not_before = self.not_before.max(now + outcome.err().unwrap_or_default());
     }
 
-    /// When to call [`Pace::begin`] again if nothing changes.
+    /// When to call [`WriteThrottle::begin`] again if nothing changes.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         self.waits_until
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn changes_failures_and_false_content_are_written_in_their_time() {
-        let mut pace = Pace::new(INTERVAL);
+        let mut throttle = WriteThrottle::new(INTERVAL);
         // The time, the content, whether it is falsified, whether a write begins, the next call, and the end of the
         // write.
         for (now, content, has_drifted, begins, again, end) in [
@@ -121,21 +121,21 @@ mod tests {
             (32, 1, true, true, None, Some(Ok(()))),
             (99, 1, false, false, None, None),
         ] {
-            let found = pace.begin(content, has_drifted, at(now)).is_some();
-            assert_eq!((found, pace.poll_timeout()), (begins, again.map(at)), "{content} after {now} s");
-            end.into_iter().for_each(|outcome| pace.end(outcome, at(now)));
+            let found = throttle.begin(content, has_drifted, at(now)).is_some();
+            assert_eq!((found, throttle.poll_timeout()), (begins, again.map(at)), "{content} after {now} s");
+            end.into_iter().for_each(|outcome| throttle.end(outcome, at(now)));
         }
     }
 
     /// Without the node lock, both speakers correct until the old one is stopped.
     #[test]
     fn two_speakers_of_one_node_do_not_answer_each_other() {
-        let (mut old, mut new) = (Pace::new(INTERVAL), Pace::new(INTERVAL));
+        let (mut old, mut new) = (WriteThrottle::new(INTERVAL), WriteThrottle::new(INTERVAL));
         let mut writers = Vec::new();
         for now in 0..200 {
-            for (name, pace, runs) in [("new", &mut new, 100..200), ("old", &mut old, 0..110)] {
-                if runs.contains(&now) && pace.begin((), writers.last() != Some(&name), at(now)).is_some() {
-                    pace.end(Ok(()), at(now));
+            for (name, throttle, runs) in [("new", &mut new, 100..200), ("old", &mut old, 0..110)] {
+                if runs.contains(&now) && throttle.begin((), writers.last() != Some(&name), at(now)).is_some() {
+                    throttle.end(Ok(()), at(now));
                     writers.push(name);
                 }
             }
