@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ironlb_model::{Candidacy, LinkQuality, MacAddr, NodeName, Timestamp, compare_preference};
 
+use crate::answer_check::{AnswerCheck, SHORTEST_WAIT};
 use crate::claimer::Claimer;
 use crate::claims::{Claim, Epoch};
 use crate::hello::State;
@@ -19,7 +20,6 @@ use crate::owners::Owners;
 use crate::prober::{Prober, Purpose};
 use crate::remark::MemberId;
 use crate::requests::Requests;
-use crate::self_test::{SHORTEST_WAIT, SelfTest};
 use crate::sender::Sender;
 use crate::timing::{LEAVE_WITHIN, LONGEST_DELAY, TICK};
 
@@ -36,7 +36,7 @@ pub struct Lan {
     members: Members,
     owners: Owners,
     claimer: Claimer,
-    self_test: SelfTest,
+    answer_check: AnswerCheck,
     own_link: OwnLink,
     sender: Sender,
     requests: Requests,
@@ -68,7 +68,7 @@ impl Lan {
             members: Members::new(config.timing, sender.sequence),
             owners: Owners::new(config.node),
             claimer: Claimer::default(),
-            self_test: SelfTest::default(),
+            answer_check: AnswerCheck::default(),
             own_link: OwnLink::default(),
             sender,
             requests: Requests::default(),
@@ -298,7 +298,7 @@ impl Lan {
     /// The vips of other nodes for which no host or several hosts answer, and the hosts that answer.
     #[must_use]
     pub fn wrong_answers(&self) -> &BTreeMap<IpAddr, BTreeSet<MacAddr>> {
-        &self.self_test.faults
+        &self.answer_check.faults
     }
 
     /// What the hellos of this node say about its link.
@@ -365,7 +365,7 @@ impl Lan {
             self.owners.yield_after_wait(&self.members, &mut self.outputs);
             self.claim_free_vips();
             self.claimer.conflicts.probe(&mut self.prober, &mut self.outputs);
-            self.run_self_test();
+            self.run_answer_check();
         }
 
         let probes = self.prober.take_probes();
@@ -490,10 +490,10 @@ impl Lan {
             let owned = self.owners.others.iter().filter(|(_, (_, owner))| *owner == tested.node);
             vips.extend(owned.map(|(vip, _)| *vip));
         }
-        self.self_test.set_vips(vips, &mut self.prober);
+        self.answer_check.set_vips(vips, &mut self.prober);
     }
 
-    fn run_self_test(&mut self) {
+    fn run_answer_check(&mut self) {
         let is_owner_running =
             self.members.tested().is_some_and(|owner| owner.is_heard_for(SHORTEST_WAIT, self.members.awake()));
         // An owner that pauses during its test answers later, and the probes of a silent node or of the own link are
@@ -503,7 +503,7 @@ impl Lan {
             return;
         }
 
-        let has_changed = self.self_test.run(&mut self.prober);
+        let has_changed = self.answer_check.run(&mut self.prober);
         if has_changed {
             self.outputs.push_back(Output::Changed);
         }

@@ -12,7 +12,7 @@
 //! | `claimer.rs` | when this node claims a free vip |
 //! | `conflicts.rs` | when a host outside the cluster has given up a new vip |
 //! | `polled.rs` | on a LAN without hellos, whether the owner of a vip still answers |
-//! | `self_test.rs` | whether exactly one host answers for each vip of another node |
+//! | `answer_check.rs` | whether exactly one host answers for each vip of another node |
 //! | `own_link.rs` | whether the link of this node loses frames |
 //! | `owners.rs` | which node owns each vip, and when this node yields |
 //! | `requests.rs` | when a single speaker gets a request or a reply |
@@ -39,6 +39,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::missing_errors_doc)]
 
+mod answer_check;
 mod circle;
 mod claimer;
 mod claims;
@@ -57,7 +58,6 @@ mod polled;
 mod prober;
 mod remark;
 mod requests;
-mod self_test;
 mod sender;
 mod table;
 mod timing;

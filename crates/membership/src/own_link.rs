@@ -1,7 +1,7 @@
 //! Whether the link of this node loses frames: rule 13 of `docs/design/membership.md`.
 //!
-//! Late hellos only start a test, because a busy speaker is late too. The test probes other hosts, whose kernels answer.
-//! Times are the time that this process ran since its start.
+//! Late hellos only start a test, because a busy speaker is late too. The test probes other hosts, whose kernels
+//! answer. Times are the time that this process ran since its start.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,32 +19,34 @@ const LATE_WITHIN: Duration = Duration::from_secs(20);
 /// A test ends this long after its last cause. Chosen: about seven probes for each host.
 const TEST_LASTS: Duration = Duration::from_secs(4);
 
-/// The length of the test after a watched node has found its link bad. If the whole LAN loses a few frames, that node may
-/// only have been unlucky, and this one must not look better. Chosen: with 2 % loss, nine of ten such tests find it.
+/// The length of the test after a watched node has found its link bad. If the whole LAN loses a few frames, that node
+/// may only have been unlucky, and this one must not look better. Chosen: with 2 % loss, nine of ten such tests find
+/// it.
 const COMPARISON_LASTS: Duration = Duration::from_secs(15);
 
-/// The time for each answer. Chosen: the rate of the self-test, which pauses meanwhile.
+/// The time for each answer. Chosen: the rate of the answer check, which pauses meanwhile.
 const BETWEEN_PROBES: Duration = Duration::from_millis(200);
 
 /// This many results count for each host: those of the last 29 s. Older ones are forgotten.
 const WINDOW: u32 = 48;
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 
-/// The link is lossy if each host has missed this many probes. Chosen: with 30 % loss, that takes about 12 s, or 22 s if
-/// only one direction loses frames. If all links lose frames, all other nodes have missed one by then.
+/// The link is lossy if each host has missed this many probes. Chosen: with 30 % loss, that takes about 12 s, or 22 s
+/// if only one direction loses frames. If all links lose frames, all other nodes have missed one by then.
 const LOSSY: u32 = 8;
 
-/// A lossy link is reported for this long after the losses, and hands over for the shorter time. So after a fault of the
-/// whole LAN, no node hands over by the time that another one is good again.
+/// A lossy link is reported for this long after the losses, and hands over for the shorter time. So after a fault of
+/// the whole LAN, no node hands over by the time that another one is good again.
 const LOSSY_FOR: Duration = Duration::from_secs(30);
 const HANDS_OVER_FOR: Duration = Duration::from_secs(5);
 
-/// Doubt ends when one host has answered this many probes in a row, which takes 26 to 38 s. Chosen: a LAN that loses 3 %
-/// of its frames practically never passes. If no host is left to probe, doubt ends after the time.
+/// Doubt ends when one host has answered this many probes in a row, which takes 26 to 38 s. Chosen: a LAN that loses 3
+/// % of its frames practically never passes. If no host is left to probe, doubt ends after the time.
 const CLEARED_BY: u32 = 64;
 const DOUBTFUL_FOR: Duration = Duration::from_mins(2);
 
-/// Losses that begin this soon after the node took the vips of a bad link may come from a flood that follows these vips.
+/// Losses that begin this soon after the node took the vips of a bad link may come from a flood that follows these
+/// vips.
 const FLOOD_FOLLOWS_WITHIN: Duration = Duration::from_secs(15);
 
 /// The gateway proves the link of a single witness by this many answers in a row, and this long without a loss. Chosen:

@@ -390,7 +390,7 @@ impl Prober {
 
     /// The addresses to probe now.
     pub(crate) fn take_probes(&mut self) -> Probes {
-        // A host can stop doing proxy ARP. The next claim or self-test finds the proxies again.
+        // A host can stop doing proxy ARP. The next claim or answer check finds the proxies again.
         let is_running = |purpose| self.vips.get(&purpose).is_some_and(|vips| !vips.is_empty());
         if !is_running(Purpose::Claim) && !is_running(Purpose::Test) {
             self.proxies.clear();

@@ -76,7 +76,7 @@ fn many_new_vips_are_probed_once_and_spread() {
     assert!(has_one_owner_each(&cluster));
     let claims = cluster.log.iter().filter(|line| line.contains("Gained")).count();
     let probes = cluster.traffic.0.iter().filter(|frame| frame.kind == Kind::Arp).count();
-    // A series has three probes. The rest is for proxy ARP and the self-test.
+    // A series has three probes. The rest is for proxy ARP and the answer check.
     assert!(claims == VIPS && probes < 3 * VIPS + 300, "{claims} claims, {probes} probes");
     let most = cluster.decisions().map(|(_, decision)| decision.report.shared.owned.len()).max().unwrap();
     assert!(most <= VIPS / 3 * 5 / 4, "{most}");

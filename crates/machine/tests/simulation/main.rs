@@ -360,7 +360,7 @@ fn starved(seed: u64, bug: Bug) -> Verdict {
             }
         }
         if !cluster.answered_wrongly().is_empty() {
-            return fail(&cluster, "the self-test blames a slow owner");
+            return fail(&cluster, "the answer check blames a slow owner");
         }
     }
     if !cluster.watcher.interruptions.is_empty() {
@@ -547,8 +547,8 @@ fn calm(seed: u64, bug: Bug) -> Verdict {
 /// The number of cases of proptest without PROPTEST_CASES.
 const USUAL: u32 = 256;
 
-/// proptest reads PROPTEST_CASES, which `make soak` sets, and PROPTEST_RNG_SEED. Chosen: 32 cases take less than a minute
-/// on a busy machine.
+/// proptest reads PROPTEST_CASES, which `make soak` sets, and PROPTEST_RNG_SEED. Chosen: 32 cases take less than a
+/// minute on a busy machine.
 fn config() -> ProptestConfig {
     // A smaller seed is no simpler case.
     let asked = ProptestConfig { max_shrink_iters: 0, ..ProptestConfig::default() };

@@ -100,7 +100,7 @@ fn an_interface_that_comes_back_sends_newer_hellos() {
 }
 
 #[test]
-fn each_change_of_the_self_test_is_an_output() {
+fn each_change_of_the_answer_check_is_an_output() {
     let vip: IpAddr = [192, 0, 2, 7].into();
     let mut lan = lan(at(1000));
     let mut owner = owner_of([vip]);

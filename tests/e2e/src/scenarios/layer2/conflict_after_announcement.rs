@@ -26,7 +26,7 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-/// The time between two claims. Chosen: the self-test of the speakers waits twice as long for answers.
+/// The time between two claims. Chosen: the answer check of the speakers waits twice as long for answers.
 const PAUSE: Duration = Duration::from_millis(100);
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {

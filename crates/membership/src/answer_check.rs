@@ -1,4 +1,4 @@
-//! The self-test: a node probes the vips of one other node, and checks that exactly one host answers.
+//! The answer check: a node probes the vips of one other node, and checks that exactly one host answers.
 //!
 //! Times are the time that this process ran since its start.
 
@@ -20,7 +20,7 @@ const SHORT_PERIOD: Duration = Duration::from_secs(8);
 pub(crate) const SHORTEST_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct SelfTest {
+pub(crate) struct AnswerCheck {
     /// Each vip with the time of its next test. A vip stays at the front until its test ends.
     queue: BTreeSet<(Duration, IpAddr)>,
     /// True if the last vip had a fault, and the next one was waiting. Then one probe is enough to show a fault.
@@ -29,7 +29,7 @@ pub(crate) struct SelfTest {
     pub(crate) faults: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
 }
 
-impl SelfTest {
+impl AnswerCheck {
     /// Tests exactly these vips from now on.
     pub(crate) fn set_vips(&mut self, mut vips: BTreeSet<IpAddr>, prober: &mut Prober) {
         self.faults.retain(|vip, _| vips.contains(vip));
@@ -97,7 +97,7 @@ mod tests {
 
     /// Runs the test for three minutes. Returns when each fault was found, and the number of probes in the last minute.
     fn run(vips: u8, answers: impl Fn(IpAddr) -> Vec<MacAddr>) -> (BTreeMap<IpAddr, u64>, usize) {
-        let mut test = SelfTest::default();
+        let mut test = AnswerCheck::default();
         let mut prober = Prober::default();
         test.set_vips((0..vips).map(vip).collect(), &mut prober);
 
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn thousands_of_vips_show_no_fault_long_after_its_end() {
-        let (mut test, mut prober) = (SelfTest::default(), Prober::default());
+        let (mut test, mut prober) = (AnswerCheck::default(), Prober::default());
         test.set_vips((0..2000_u32).map(|n| IpAddr::from(n.to_be_bytes())).collect(), &mut prober);
 
         let mut seconds_with_faults = BTreeSet::new();
