@@ -41,6 +41,7 @@
 
 mod answer_check;
 mod circle;
+mod claim_table;
 mod claimer;
 mod claims;
 mod conflicts;
@@ -59,7 +60,6 @@ mod prober;
 mod remark;
 mod requests;
 mod sender;
-mod table;
 mod timing;
 
 pub use claims::{Claim, Epoch, wins};

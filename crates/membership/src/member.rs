@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use ironlb_model::{Health, LinkQuality, MacAddr, NodeName};
 
+use crate::claim_table::ReceivedTable;
 use crate::hello::{Hello, State, health_level};
 use crate::liveness::Liveness;
 use crate::prober::{KernelTarget, Prober};
 use crate::remark::{MemberId, Remark, RemarkKind};
-use crate::table::ReceivedTable;
 use crate::timing::{FIRST_PARTS_WITHIN, OVERDUE, PARTS_WITHIN, Timing};
 
 /// The limits of the pause after a request because of an old hello. It doubles while no reply comes. Chosen: a replay

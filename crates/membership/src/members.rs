@@ -7,6 +7,7 @@ use std::time::Duration;
 use ironlb_model::{Health, LinkQuality, LostHellos, MacAddr, NodeName};
 
 use crate::circle::{AllMembers, Circle};
+use crate::claim_table::{MAX_CLAIMS, ReceivedTable};
 use crate::claims::{Claim, Epoch};
 use crate::hello::Hello;
 use crate::io::Expected;
@@ -16,7 +17,6 @@ use crate::notice::{ClaimCause, Notice};
 use crate::prober::{KernelTarget, Prober};
 use crate::remark::{MemberId, Remark, RemarkKind};
 use crate::sender::Urgency;
-use crate::table::{MAX_CLAIMS, ReceivedTable};
 use crate::timing::{BROADCAST_PERIOD, DEAF, SEARCH_PERIOD, SEARCH_TIME, START, Timing};
 
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use ironlb_model::NodeName;
 
+use crate::claim_table::{Epochs, OwnTable};
 use crate::claims::{Claim, Epoch, wins};
 use crate::hello::room_for_claims;
 use crate::io::Output;
 use crate::members::Members;
 use crate::notice::{ClaimCause, Notice};
-use crate::table::{Epochs, OwnTable};
 use crate::timing::START;
 
 /// The claims of all nodes on a LAN.
