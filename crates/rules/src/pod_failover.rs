@@ -4,12 +4,12 @@ mod candidates;
 mod chosen_pods;
 mod dead_nodes;
 mod observed_pods;
+mod ping_targets;
 mod pings;
 mod ports;
 mod probes;
 mod suspect;
 mod trust;
-mod worth_pings;
 
 pub use self::chosen_pods::ChosenPods;
 pub use self::dead_nodes::DeadNodes;

@@ -8,11 +8,11 @@ use std::net::IpAddr;
 use ironlb_model::{EndpointsMap, InterfaceName, MacAddr, NodeName, Outage, Timestamp};
 
 use super::candidates::{Candidate, candidates};
+use super::ping_targets::PingTargets;
 use super::pings::PingedNodes;
 use super::probes::ProbedNodes;
 use super::suspect::Suspect;
 use super::trust::{TRUSTED_FOR, Trust};
-use super::worth_pings::WorthPings;
 use crate::{ProxyMode, RuleInputs};
 
 /// The nodes without hellos whose pods matter to this node.
@@ -20,7 +20,7 @@ use crate::{ProxyMode, RuleInputs};
 pub struct DeadNodes {
     probed: ProbedNodes,
     pinged: PingedNodes,
-    worth_pings: WorthPings,
+    ping_targets: PingTargets,
     /// The end of [`TRUSTED_FOR`], until it has passed.
     trusted_until: Option<Timestamp>,
     has_new_death: bool,
@@ -29,7 +29,7 @@ pub struct DeadNodes {
 impl DeadNodes {
     /// Takes a decision. Call it before each [`PodRules::new`](crate::PodRules::new).
     pub fn update(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap, now: Timestamp) {
-        self.worth_pings = WorthPings::default();
+        self.ping_targets = PingTargets::default();
         self.update_pods(inputs, pods, now);
     }
 
@@ -56,9 +56,9 @@ impl DeadNodes {
         let candidates = candidates(&vips, pods);
         self.probed.update(probed, &candidates, trust, now);
         if !pinged.is_empty() {
-            self.worth_pings.set_pods(inputs, pods);
+            self.ping_targets.set_pods(inputs, pods);
         }
-        self.pinged.update(&pinged, &self.worth_pings, inputs, &candidates, now);
+        self.pinged.update(&pinged, &self.ping_targets, inputs, &candidates, now);
     }
 
     fn suspects(&self) -> impl Iterator<Item = (&NodeName, &Suspect)> {
@@ -80,8 +80,8 @@ impl DeadNodes {
         self.probed.probe_at()
     }
 
-    /// When to pass the replies to [`DeadNodes::hear_reply`], and then to call [`DeadNodes::next_ping`]. `None` while no
-    /// node gets pings.
+    /// When to pass the replies to [`DeadNodes::hear_reply`], and then to call [`DeadNodes::next_ping`]. `None` while
+    /// no node gets pings.
     #[must_use]
     pub fn ping_at(&self) -> Option<Timestamp> {
         self.pinged.ping_at()

@@ -10,9 +10,9 @@ use std::time::Duration;
 use ironlb_model::{IpFamily, Node, NodeName, Outage, Timestamp};
 
 use super::candidates::{Candidate, pods_on};
+use super::ping_targets::PingTargets;
 use super::suspect::{BETWEEN_SPEAKERS, MISSED, QUIET, RARER, Silence, Suspect, turns};
 use super::trust::Trust;
-use super::worth_pings::WorthPings;
 use crate::RuleInputs;
 
 /// The shortest time between two pings of a node that answers. Chosen: [`MIN_NEW_PING_INTERVAL`] allows this rate
@@ -180,7 +180,7 @@ impl PingedNodes {
     pub(super) fn update(
         &mut self,
         nodes: &[&Node],
-        worth_pings: &WorthPings,
+        ping_targets: &PingTargets,
         inputs: &RuleInputs<'_>,
         candidates: &[Candidate<'_>],
         now: Timestamp,
@@ -193,10 +193,10 @@ impl PingedNodes {
 
         for node in nodes {
             let Some(address) = inputs.ping_address(node) else { continue };
-            let is_worth_pings = worth_pings.contains(&node.name);
+            let is_target = ping_targets.contains(&node.name);
             let mut pinged = match before.remove(&node.name) {
                 Some(known) if known.address == address => Pinged { period, ..known },
-                _ if is_worth_pings => {
+                _ if is_target => {
                     first_at = first_at + BETWEEN_SPEAKERS;
                     Pinged::new(address, period, first_at)
                 }
@@ -205,7 +205,7 @@ impl PingedNodes {
             pinged.update(node, inputs.is_current, candidates, now);
 
             let is_trusted = Trust::of(inputs, now) == Trust::AllNodes || pinged.suspect.outage().is_some();
-            if (is_worth_pings || pinged.suspect.has_avoided_pods()) && is_trusted {
+            if (is_target || pinged.suspect.has_avoided_pods()) && is_trusted {
                 self.nodes.insert(node.name.clone(), pinged);
             }
         }

@@ -14,13 +14,13 @@ const MAX_NODES: usize = 50;
 
 /// Valid for one value of [`RuleInputs`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct WorthPings {
+pub(super) struct PingTargets {
     pods: EndpointsMap,
     /// For how many vips each node counts. So a change of a pod reads no other Service.
     counts: BTreeMap<NodeName, isize>,
 }
 
-impl WorthPings {
+impl PingTargets {
     pub(super) fn contains(&self, node: &NodeName) -> bool {
         self.counts.contains_key(node)
     }
