@@ -9,7 +9,7 @@
 //!    ([`check_ours()`]). A Service with an address stays ours if only the settings change.
 //! 2. **A Service keeps its addresses**, whatever happens to their Eip. Only the user moves an address: by a new
 //!    request that can be granted, by opting out, by changing the type or the families, by deleting the Service.
-//!    `corrected.rs` has the one exception.
+//!    `range_correction.rs` has the one exception.
 //! 3. Requested addresses come next: by annotation or by `loadBalancerIP`. The oldest Service comes first, then the
 //!    name decides. A Service shares an address with its holders if all of them request it, the Eip allows it, the
 //!    ports differ, and no announcement changes.
@@ -38,7 +38,6 @@ mod allocation;
 mod binding;
 mod cause;
 mod conflict;
-mod corrected;
 mod deleted;
 mod displaced;
 mod external_ips;
@@ -48,6 +47,7 @@ mod overlay;
 mod plan;
 mod precedence;
 mod quota;
+mod range_correction;
 mod requested;
 mod reserved;
 mod restore;
@@ -62,13 +62,13 @@ pub use allocatable::AllocatablePools;
 pub use binding::by_priority;
 pub use cause::{NotShared, OtherService, RefusalCause};
 pub use conflict::{ConflictMemory, reported_conflicts};
-pub use corrected::CorrectionWaits;
 pub use deleted::DeletedServices;
 pub use in_use::User;
 pub use keep::is_held;
 pub use overlay::{AddressConflict, Overlay};
 pub use plan::{Plan, plan};
 pub use precedence::{NotOffered, Offer};
+pub use range_correction::CorrectionWaits;
 pub use requested::{names, wanted_families};
 pub use reserved::Reserved;
 pub use restore::RestoreWaits;

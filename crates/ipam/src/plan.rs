@@ -15,7 +15,7 @@ use crate::requested::wanted_families;
 use crate::reserved::Reserved;
 use crate::taken::Taken;
 use crate::verdict::{ServiceVerdict, Verdict, Vip};
-use crate::{corrected, displaced, external_ips};
+use crate::{displaced, external_ips, range_correction};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
@@ -70,7 +70,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
         drafts.run_pass(Pass::Reserved, Allocation::allocate_reserved, &mut allocation, observer);
     }
     // A Service of a corrected range has only this chance, so it comes before those that wait for any address.
-    let corrections = corrected::move_addresses(&mut allocation, &mut drafts.services, &drafts.with_displaced);
+    let corrections = range_correction::move_addresses(&mut allocation, &mut drafts.services, &drafts.with_displaced);
     // Must be the last pass, because it also completes the verdicts.
     drafts.run_pass(Pass::Any, Allocation::allocate_any, &mut allocation, observer);
 
