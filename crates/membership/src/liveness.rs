@@ -183,7 +183,7 @@ impl Liveness {
     pub(crate) fn remark_kind(&self, now: Duration) -> RemarkKind {
         if self.is_reported() {
             RemarkKind::Missing
-        } else if now < self.hello_at + self.timing.suspicion().min(self.own_timing.suspicion()) {
+        } else if now < self.hello_at + self.timing.late_after().min(self.own_timing.late_after()) {
             // The own setting is a limit, so that a false timeout does not become a long series of signs of life.
             RemarkKind::Heard
         } else {
@@ -232,7 +232,7 @@ impl Liveness {
     }
 
     pub(crate) fn has_recent_hello(&self, now: Duration) -> bool {
-        now < self.hello_at + self.timing.suspicion()
+        now < self.hello_at + self.timing.late_after()
     }
 
     fn reported_at(&self) -> Option<Duration> {
@@ -240,7 +240,7 @@ impl Liveness {
     }
 
     fn late_at(&self) -> Duration {
-        self.end_of(Timing::suspicion)
+        self.end_of(Timing::late_after)
     }
 
     fn report_at(&self) -> Duration {

@@ -135,7 +135,7 @@ impl Owners {
         for (vip, since) in &self.contested {
             let rival = self.others.get(vip).map(|(_, node)| node);
             if members.awake() >= *since + timing.silence()
-                && rival.is_none_or(|node| members.has_confirmed_claims(node, *since + timing.suspicion()))
+                && rival.is_none_or(|node| members.has_confirmed_claims(node, *since + timing.late_after()))
             {
                 lost.push(*vip);
             }

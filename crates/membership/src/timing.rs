@@ -46,7 +46,7 @@ impl Timing {
 
     /// After this time without a hello, other speakers probe the kernel of the speaker's node. One hello is missing
     /// less than for silence.
-    pub(crate) fn suspicion(self) -> Duration {
+    pub(crate) fn late_after(self) -> Duration {
         self.silence().saturating_sub(self.interval)
     }
 
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn a_speaker_stops_before_others_take_its_vips() {
         let timing = Timing::default();
-        assert!(timing.listen() < timing.suspicion() && timing.suspicion() < timing.fence());
+        assert!(timing.listen() < timing.late_after() && timing.late_after() < timing.fence());
         assert!(timing.fence() < timing.silence());
         // A hello arrives before the fence of the last one ends, even if a call is late.
         assert!(timing.interval + LONGEST_DELAY < timing.fence());
