@@ -14,7 +14,7 @@ use crate::remark::{MAX_REMARKS, MemberId, Remark};
 /// The healthy speakers that a node watches in each direction. Chosen: two witnesses remain if two watchers fail.
 const NEIGHBORS: usize = 2;
 
-/// The limit in each direction, with reported speakers. Chosen: all watched speakers fit into [`MAX_REMARKS`].
+/// The limit in each direction, with suspected speakers. Chosen: all watched speakers fit into [`MAX_REMARKS`].
 const MAX_NEIGHBORS: usize = 5;
 
 /// The same for overdue speakers.

@@ -20,7 +20,7 @@
 //! | `sender.rs` | when a hello is due, whether it is a broadcast, and until when this node may answer |
 //! | `circle.rs` | which speakers get fast hellos |
 //! | `member.rs` | which hellos of a speaker are new |
-//! | `liveness.rs` | when a speaker is reported, and when it is dead |
+//! | `liveness.rs` | when a speaker is suspected, and when it is dead |
 //! | `prober.rs` | when an ARP or NDP probe is sent, and which answers count |
 //!
 //! Invariants:
@@ -30,7 +30,7 @@
 //! - a hello counts only with a valid HMAC, and no hello has an effect for longer than 30 s;
 //! - a process that did not run finds no other node dead;
 //! - the kernel of a silent node is probed before another node takes its vips;
-//! - the report of one node moves no vip while another node hears the owner;
+//! - the suspicion of one node moves no vip while another node hears the owner;
 //! - a new vip is probed before its first answer, and not claimed if another host uses it;
 //! - a node that comes back takes no vip back.
 //!

@@ -1,4 +1,4 @@
-//! When another speaker is late, when this node reports it, and when it is dead.
+//! When another speaker is late, when this node suspects it, and when it is dead.
 //!
 //! This is rule 3 of `docs/design/membership.md`. Times are the time that this process ran since its start.
 
@@ -9,20 +9,20 @@ use crate::prober::{KernelProbes, KernelTarget, Prober};
 use crate::remark::{MemberId, RemarkKind};
 use crate::timing::{OVERDUE, Timing};
 
-/// The time in which a reported speaker can object. Chosen: the rest of the third interval after the probes.
+/// The time in which a suspected speaker can object. Chosen: the rest of the third interval after the probes.
 const OBJECTION_TIME: Duration = Duration::from_millis(40);
 
-/// The wait for a second witness. Chosen: time for three further watchers to report, one after another.
+/// The wait for a second witness. Chosen: time for three further watchers to suspect it, one after another.
 const SECOND_WITNESS_WITHIN: Duration = Duration::from_secs(1);
 
 /// The wait of a single witness after another node has heard the speaker. Chosen: that node may pause for 2 s.
 const CONTRADICTION_LASTS: Duration = Duration::from_millis(2500);
 
-/// Chosen: longer than a starved witness needs to repeat its report.
-const REPORT_LASTS: Duration = Duration::from_secs(3);
+/// Chosen: longer than a starved witness needs to repeat its suspicion.
+const SUSPICION_LASTS: Duration = Duration::from_secs(3);
 
-/// The limits of the back-off after a false report. It grows only while no unicast hello arrives. Chosen: the longest
-/// one outlasts the period of the broadcasts, so the reports end.
+/// The limits of the back-off after a false suspicion. It grows only while no unicast hello arrives. Chosen: the
+/// longest one outlasts the period of the broadcasts, so the suspicions end.
 const SHORTEST_BACKOFF: Duration = Duration::from_secs(1);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(6);
 
@@ -36,7 +36,7 @@ const PROVEN_WITNESS_WAITS: Duration = Duration::from_secs(1);
 /// What this node knows about its own reliability as a single witness.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Confidence {
-    /// True if a third speaker is alive, and could confirm a report.
+    /// True if a third speaker is alive, and could confirm a suspicion.
     pub(crate) expects_witness: bool,
     /// True if this node has recently lost frames of a living node.
     pub(crate) loses_frames: bool,
@@ -51,7 +51,7 @@ pub(crate) struct Confidence {
 struct Watch {
     since: Duration,
     probes: KernelProbes,
-    reported_at: Option<Duration>,
+    suspected_at: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -69,10 +69,10 @@ pub(crate) struct Liveness {
     /// True if the kernel of the node has answered since the last hello.
     pub(crate) has_kernel: bool,
     watch: Option<Watch>,
-    /// The shortest silence before a report. Each report and each objection is a broadcast.
+    /// The shortest silence before a suspicion. Each suspicion and each objection is a broadcast.
     backoff: Duration,
-    /// The last report of each other node, by the hash of its name.
-    reports: BTreeMap<u64, Duration>,
+    /// The last suspicion of each other node, by the hash of its name.
+    suspicions: BTreeMap<u64, Duration>,
     /// Since when there are two witnesses.
     confirmed_at: Option<Duration>,
 }
@@ -82,7 +82,7 @@ impl Liveness {
     pub(crate) fn hear_hello(&mut self, now: Duration, timing: Timing, own_timing: Timing) {
         let watch = self.watch.map(|watch| Watch { since: watch.since, ..Watch::default() });
         let resumed_at = if self.is_late(now) { now } else { self.resumed_at };
-        let backoff = if self.is_reported() {
+        let backoff = if self.is_suspected_locally() {
             (self.backoff * 2).clamp(SHORTEST_BACKOFF, LONGEST_BACKOFF)
         } else if now < resumed_at + BACKOFF_ENDS_AFTER {
             self.backoff
@@ -104,12 +104,12 @@ impl Liveness {
         self.overdue_at = now + OVERDUE;
     }
 
-    pub(crate) fn hear_report(&mut self, now: Duration, witness: MemberId) {
-        self.reports.insert(witness.node, now);
+    pub(crate) fn hear_suspicion(&mut self, now: Duration, witness: MemberId) {
+        self.suspicions.insert(witness.node, now);
     }
 
-    pub(crate) fn withdraw_report(&mut self, witness: MemberId) {
-        self.reports.remove(&witness.node);
+    pub(crate) fn withdraw_suspicion(&mut self, witness: MemberId) {
+        self.suspicions.remove(&witness.node);
     }
 
     /// Counts the silence from now on.
@@ -122,24 +122,24 @@ impl Liveness {
         self.watch = None;
     }
 
-    /// Probes the kernel of a late node. Returns true if this node reports the speaker from now on.
+    /// Probes the kernel of a late node. Returns true if this node suspects the speaker from now on.
     pub(crate) fn probe(&mut self, now: Duration, target: KernelTarget<'_>, prober: &mut Prober) -> bool {
         if !self.is_late(now) {
             return false;
         }
-        let report_at = self.report_at();
+        let suspect_at = self.suspect_at();
         let Some(watch) = &mut self.watch else { return false };
         let is_probed = prober.probe_kernel(&mut watch.probes, target, self.has_kernel);
-        if !is_probed || now < report_at || watch.reported_at.is_some() {
+        if !is_probed || now < suspect_at || watch.suspected_at.is_some() {
             return false;
         }
-        watch.reported_at = Some(now);
+        watch.suspected_at = Some(now);
         true
     }
 
-    /// Forgets old reports, and counts the witnesses that remain.
+    /// Forgets old suspicions, and counts the witnesses that remain.
     pub(crate) fn count_witnesses(&mut self, now: Duration) {
-        self.reports.retain(|_, at| now < *at + REPORT_LASTS);
+        self.suspicions.retain(|_, at| now < *at + SUSPICION_LASTS);
         if self.witnesses() >= 2 {
             self.confirmed_at.get_or_insert(now);
         } else {
@@ -159,8 +159,8 @@ impl Liveness {
     }
 
     fn is_dead_for_single_witness(&self, now: Duration, confidence: Confidence) -> bool {
-        let Some(reported_at) = self.reported_at() else { return false };
-        let is_contradicted = self.sign_of_life_at > reported_at && now < self.sign_of_life_at + CONTRADICTION_LASTS;
+        let Some(suspected_at) = self.suspected_at() else { return false };
+        let is_contradicted = self.sign_of_life_at > suspected_at && now < self.sign_of_life_at + CONTRADICTION_LASTS;
         // Other nodes send no fast hellos to a node that they do not hear. Only their broadcasts show that they live.
         let waits_for_broadcast = !confidence.is_heard && now < self.sign_of_life_at + OVERDUE;
         let is_cleared = confidence.is_link_proven && now >= self.hello_at + PROVEN_WITNESS_WAITS;
@@ -168,20 +168,20 @@ impl Liveness {
             return false;
         }
         let wait = if confidence.expects_witness { SECOND_WITNESS_WITHIN } else { OBJECTION_TIME };
-        now >= reported_at + wait
+        now >= suspected_at + wait
     }
 
     /// The next step of a failover. Longer waits need no deadline, because each own hello causes a call.
     pub(crate) fn deadline(&self, now: Duration) -> Option<Duration> {
         let of_watch =
-            self.watch.into_iter().flat_map(|watch| [self.late_at(), watch.probes.next_at(), self.report_at()]);
-        let objections = self.reported_at().into_iter().chain(self.confirmed_at).map(|at| at + OBJECTION_TIME);
+            self.watch.into_iter().flat_map(|watch| [self.late_at(), watch.probes.next_at(), self.suspect_at()]);
+        let objections = self.suspected_at().into_iter().chain(self.confirmed_at).map(|at| at + OBJECTION_TIME);
         of_watch.chain(objections).filter(|at| *at > now).min()
     }
 
     /// What this node says about the speaker while it watches it.
     pub(crate) fn remark_kind(&self, now: Duration) -> RemarkKind {
-        if self.is_reported() {
+        if self.is_suspected_locally() {
             RemarkKind::Missing
         } else if now < self.hello_at + self.timing.late_after().min(self.own_timing.late_after()) {
             // The own setting is a limit, so that a false timeout does not become a long series of signs of life.
@@ -196,19 +196,19 @@ impl Liveness {
         self.watch.is_some() && now >= self.late_at()
     }
 
-    /// True if this node reports the speaker.
-    pub(crate) fn is_reported(&self) -> bool {
-        self.reported_at().is_some()
+    /// True if this node suspects the speaker.
+    pub(crate) fn is_suspected_locally(&self) -> bool {
+        self.suspected_at().is_some()
     }
 
-    /// True if some node reports the speaker, and this node does not know better.
+    /// True if some node suspects the speaker, and this node does not know better.
     pub(crate) fn is_suspected(&self, now: Duration) -> bool {
         self.witnesses() > 0 && !self.has_recent_hello(now)
     }
 
-    /// True if the report of this node has found no second witness in time.
+    /// True if the suspicion of this node has found no second witness in time.
     pub(crate) fn is_missed_only_here(&self, now: Duration) -> bool {
-        self.reported_at().is_some_and(|at| now >= at + SECOND_WITNESS_WITHIN)
+        self.suspected_at().is_some_and(|at| now >= at + SECOND_WITNESS_WITHIN)
     }
 
     /// True if hellos and a probe got lost, provided that the node is alive.
@@ -223,7 +223,7 @@ impl Liveness {
     }
 
     pub(crate) fn witnesses(&self) -> usize {
-        self.reports.len() + usize::from(self.is_reported())
+        self.suspicions.len() + usize::from(self.is_suspected_locally())
     }
 
     /// After this time without a hello, the speaker is silent.
@@ -235,15 +235,15 @@ impl Liveness {
         now < self.hello_at + self.timing.late_after()
     }
 
-    fn reported_at(&self) -> Option<Duration> {
-        self.watch?.reported_at
+    fn suspected_at(&self) -> Option<Duration> {
+        self.watch?.suspected_at
     }
 
     fn late_at(&self) -> Duration {
         self.end_of(Timing::late_after)
     }
 
-    fn report_at(&self) -> Duration {
+    fn suspect_at(&self) -> Duration {
         let usual = if self.has_kernel {
             self.end_of(Timing::tolerated_silence)
         } else {
@@ -273,7 +273,7 @@ mod tests {
     struct Case {
         host_heard_from: Option<u64>,
         kernel_answers_at: Option<u64>,
-        second_report_at: Option<u64>,
+        second_suspicion_at: Option<u64>,
         heard_by_other_at: Option<u64>,
         confidence: Confidence,
     }
@@ -283,7 +283,7 @@ mod tests {
     const TWO_NODES: Case = Case {
         host_heard_from: Some(0),
         kernel_answers_at: None,
-        second_report_at: None,
+        second_suspicion_at: None,
         heard_by_other_at: None,
         confidence: SURE,
     };
@@ -305,8 +305,8 @@ mod tests {
                 prober.hear_any();
             }
             liveness.has_kernel |= case.kernel_answers_at == Some(millis);
-            if case.second_report_at == Some(millis) {
-                liveness.hear_report(now, MemberId::default());
+            if case.second_suspicion_at == Some(millis) {
+                liveness.hear_suspicion(now, MemberId::default());
             }
             if case.heard_by_other_at == Some(millis) {
                 liveness.hear_sign_of_life(now);
@@ -331,7 +331,7 @@ mod tests {
             ("no host is heard", Case { host_heard_from: None, ..TWO_NODES }, None, 3),
             ("a host is heard later", Case { host_heard_from: Some(500), ..TWO_NODES }, Some(600), 6),
             ("the kernel answers", Case { kernel_answers_at: Some(201), ..TWO_NODES }, Some(2140), 1),
-            ("two witnesses", Case { second_report_at: Some(262), ..THREE_NODES }, Some(302), 3),
+            ("two witnesses", Case { second_suspicion_at: Some(262), ..THREE_NODES }, Some(302), 3),
             ("the third node says nothing", THREE_NODES, Some(1260), 3),
             ("the third node hears it", Case { heard_by_other_at: Some(1000), ..THREE_NODES }, Some(3500), 3),
             ("this node loses frames", lossy, None, 3),
@@ -341,7 +341,7 @@ mod tests {
                 Some(1000),
                 3,
             ),
-            ("a lossy node and two witnesses", Case { second_report_at: Some(260), ..lossy }, Some(300), 3),
+            ("a lossy node and two witnesses", Case { second_suspicion_at: Some(260), ..lossy }, Some(300), 3),
             ("no node hears this one", unheard, Some(11_000), 3),
         ] {
             assert_eq!(run(case), (dead_at, probes), "{name}");

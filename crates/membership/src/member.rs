@@ -42,7 +42,7 @@ pub(crate) struct Member {
     pub(crate) sequence: u64,
     /// The sequence number of its last news.
     pub(crate) news: u64,
-    /// Hellos up to this sequence number are old. A report can show a later hello than this node has received.
+    /// Hellos up to this sequence number are old. A suspicion can show a later hello than this node has received.
     pub(crate) old_up_to: u64,
     /// The sequence number of this node when the last hello arrived. A hello that quotes a higher one is newer.
     own_sequence: u64,

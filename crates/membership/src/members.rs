@@ -52,7 +52,7 @@ pub(crate) struct Review {
 struct BeforeHello {
     news: u64,
     was_gone: bool,
-    was_reported: bool,
+    was_suspected_locally: bool,
     was_unreachable: bool,
     had_lost_frames: bool,
 }
@@ -62,7 +62,7 @@ impl BeforeHello {
         Self {
             news: member.news,
             was_gone: member.is_gone,
-            was_reported: member.liveness.is_reported(),
+            was_suspected_locally: member.liveness.is_suspected_locally(),
             was_unreachable: member.liveness.was_unreachable(),
             had_lost_frames: member.liveness.has_lost_frames(),
         }
@@ -85,16 +85,16 @@ pub struct Members {
     circle: Circle,
     next_choice_at: Duration,
     has_new_watcher: bool,
-    /// The living speakers that some node reports.
+    /// The living speakers that some node suspects.
     suspects: BTreeSet<MemberId>,
     /// The living speakers whose hellos reach only other nodes.
     unreachable: BTreeSet<MemberId>,
     last_death_at: Duration,
 
     loses_frames_until: Duration,
-    /// The highest own sequence number in a remark that this node is heard, and in a report about it.
+    /// The highest own sequence number in a remark that this node is heard, and in a suspicion about it.
     own_last_heard: u64,
-    own_last_reported: u64,
+    own_last_suspected: u64,
 
     /// The other nodes on this LAN, by their Speaker objects.
     expected: Vec<Expected>,
@@ -176,11 +176,11 @@ impl Members {
             self.circle.add_change(member.remark(RemarkKind::Changed), self.awake);
         }
 
-        // A speaker that has heard a report about itself objects with news.
-        let has_missed_report = before.was_reported && !has_news;
+        // A speaker that has heard a suspicion about itself objects with news.
+        let has_missed_suspicion = before.was_suspected_locally && !has_news;
         let was_this_node_away = self.is_starting() || hello.is_reply();
         let was_sender_away = before.was_gone && !was_this_node_away;
-        if has_missed_report || was_sender_away {
+        if has_missed_suspicion || was_sender_away {
             self.circle.add_change(member.remark(RemarkKind::Returned), self.awake);
         }
 
@@ -230,10 +230,10 @@ impl Members {
         let Some(member) = self.all.get_mut(&remark.member).filter(|member| !member.is_gone) else { return };
         if remark.kind == RemarkKind::Heard {
             member.liveness.hear_sign_of_life(self.awake);
-            member.liveness.withdraw_report(witness);
+            member.liveness.withdraw_suspicion(witness);
         }
-        if remark.kind.is_report() && remark.sequence >= member.news {
-            member.liveness.hear_report(self.awake, witness);
+        if remark.kind.is_suspicion() && remark.sequence >= member.news {
+            member.liveness.hear_suspicion(self.awake, witness);
             member.old_up_to = member.old_up_to.max(remark.sequence);
             if self.suspects.insert(member.id) {
                 self.next_choice_at = self.awake;
@@ -245,8 +245,8 @@ impl Members {
     pub(crate) fn hear_own_remark(&mut self, remark: Remark) {
         if remark.kind == RemarkKind::Heard {
             self.own_last_heard = self.own_last_heard.max(remark.sequence);
-        } else if remark.kind.is_report() {
-            self.own_last_reported = self.own_last_reported.max(remark.sequence);
+        } else if remark.kind.is_suspicion() {
+            self.own_last_suspected = self.own_last_suspected.max(remark.sequence);
         }
     }
 
@@ -277,11 +277,11 @@ impl Members {
 
     /// Probes late speakers, finds dead ones, and chooses the speakers to watch.
     pub(crate) fn review(&mut self, gateways: &BTreeSet<IpAddr>, is_link_proven: bool, prober: &mut Prober) -> Review {
-        let has_new_report = self.probe_watched(gateways, prober);
+        let has_new_suspicion = self.probe_watched(gateways, prober);
         let gone = self.find_gone(is_link_proven);
 
         let mut has_new_receiver = std::mem::take(&mut self.has_new_watcher);
-        if has_new_report || !gone.is_empty() || self.awake >= self.next_choice_at {
+        if has_new_suspicion || !gone.is_empty() || self.awake >= self.next_choice_at {
             self.next_choice_at = self.awake + BETWEEN_CHOICES;
             self.circle.forget_expired(self.awake);
             has_new_receiver |= self.circle.choose(&mut self.all, self.awake);
@@ -292,23 +292,23 @@ impl Members {
         let has_changed = self.unreachable != unreachable;
         self.unreachable = unreachable;
 
-        let urgency = match (has_new_report, has_new_receiver) {
-            (true, _) => Urgency::Report,
+        let urgency = match (has_new_suspicion, has_new_receiver) {
+            (true, _) => Urgency::Suspicion,
             (false, true) => Urgency::NewReceiver,
             (false, false) => Urgency::None,
         };
         Review { gone, has_changed, urgency }
     }
 
-    /// Returns true if this node reports a further speaker.
+    /// Returns true if this node suspects a further speaker.
     fn probe_watched(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
-        let mut has_new_report = false;
+        let mut has_new_suspicion = false;
         for id in &self.circle.watched {
             if let Some(member) = self.all.get_mut(id)
                 && member.probe(self.awake, gateways, prober)
             {
                 self.suspects.insert(*id);
-                has_new_report = true;
+                has_new_suspicion = true;
             }
         }
 
@@ -316,7 +316,7 @@ impl Members {
         if let Some(member) = late.max_by_key(|member| member.liveness.has_kernel) {
             prober.probe_if_quiet(KernelTarget { mac: member.mac, addresses: &member.addresses, gateways });
         }
-        has_new_report
+        has_new_suspicion
     }
 
     fn find_gone(&mut self, is_link_proven: bool) -> Vec<(MemberId, Notice)> {
@@ -344,7 +344,7 @@ impl Members {
             expects_witness: self.all.values().any(|member| member.is_ready() && member.id.node != suspect.node),
             loses_frames: self.awake < self.loses_frames_until,
             is_link_proven,
-            is_heard: self.own_last_heard > self.own_last_reported,
+            is_heard: self.own_last_heard > self.own_last_suspected,
         }
     }
 }

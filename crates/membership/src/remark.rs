@@ -31,7 +31,7 @@ pub enum RemarkKind {
     Heard = 1,
     /// The sender watches the speaker, and waits for its hello.
     Late,
-    /// The sender watches the speaker, and reports it.
+    /// The sender watches the speaker, and suspects it.
     Missing,
     /// The sender has just found the speaker dead, or the speaker has left.
     Dead,
@@ -52,7 +52,7 @@ impl RemarkKind {
         matches!(self, Self::Heard | Self::Late | Self::Missing)
     }
 
-    pub(crate) fn is_report(self) -> bool {
+    pub(crate) fn is_suspicion(self) -> bool {
         matches!(self, Self::Missing | Self::Dead)
     }
 }

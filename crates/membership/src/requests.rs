@@ -13,7 +13,7 @@ use crate::timing::OVERDUE;
 const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The longest wait for a reply. Chosen: a speaker that pauses has either replied or been reported by then.
+/// The longest wait for a reply. Chosen: a speaker that pauses has either replied or been suspected by then.
 const REPLY_WITHIN: Duration = Duration::from_secs(3);
 
 /// The average time between two hellos. Chosen: below the rate that a receiver takes for a flood.

@@ -34,8 +34,8 @@ pub(crate) enum Urgency {
     None,
     /// A speaker has become a receiver of fast hellos.
     NewReceiver,
-    /// A single broadcast is enough for a report, because there are several witnesses.
-    Report,
+    /// A single broadcast is enough for a suspicion, because there are several witnesses.
+    Suspicion,
     News,
     /// All speakers must reply.
     Request,
@@ -169,7 +169,7 @@ impl Sender {
         let is_repeat = self.repeat_at.take_if(|at| *at <= now).is_some();
         let is_periodic = self.period_number(now, period) != self.period_number(self.broadcast_at, period);
         let delivery = Delivery {
-            to_all: urgency >= Urgency::Report || has_new_part || is_repeat || is_periodic,
+            to_all: urgency >= Urgency::Suspicion || has_new_part || is_repeat || is_periodic,
             is_fast: urgency != Urgency::None || now >= self.next_fast_at,
             is_request: urgency == Urgency::Request,
         };

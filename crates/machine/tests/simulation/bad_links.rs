@@ -138,7 +138,7 @@ pub(crate) fn without_unicast(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, 12_000.0, WIRE)
 }
 
-/// A bond takes the MAC address of its other interface. Fast hellos follow, so no node is reported.
+/// A bond takes the MAC address of its other interface. Fast hellos follow, so no node is suspected.
 pub(crate) fn new_mac_address(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     let node = owner(&mut cluster);

@@ -82,7 +82,7 @@ impl Lan {
         }
         self.members.hear_own_remark(remark);
 
-        let must_object = remark.kind.is_report() && remark.sequence >= self.sender.news_sequence;
+        let must_object = remark.kind.is_suspicion() && remark.sequence >= self.sender.news_sequence;
         if must_object && self.state() != State::Starting {
             self.sender.hurry(Urgency::News);
         }
