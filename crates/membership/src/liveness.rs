@@ -9,8 +9,8 @@ use crate::prober::{KernelProbes, KernelTarget, Prober};
 use crate::remark::{MemberId, RemarkKind};
 use crate::timing::{OVERDUE, Timing};
 
-/// The time in which a suspected speaker can object. Chosen: the rest of the third interval after the probes.
-const OBJECTION_TIME: Duration = Duration::from_millis(40);
+/// The time in which a speaker can refute a suspicion. Chosen: the rest of the third interval after the probes.
+const REFUTATION_TIME: Duration = Duration::from_millis(40);
 
 /// The wait for a second witness. Chosen: time for three further watchers to suspect it, one after another.
 const SECOND_WITNESS_WITHIN: Duration = Duration::from_secs(1);
@@ -69,7 +69,7 @@ pub(crate) struct Liveness {
     /// True if the kernel of the node has answered since the last hello.
     pub(crate) has_kernel: bool,
     watch: Option<Watch>,
-    /// The shortest silence before a suspicion. Each suspicion and each objection is a broadcast.
+    /// The shortest silence before a suspicion. Each suspicion and each refutation is a broadcast.
     backoff: Duration,
     /// The last suspicion of each other node, by the hash of its name.
     suspicions: BTreeMap<u64, Duration>,
@@ -154,7 +154,7 @@ impl Liveness {
         if self.has_recent_hello(now) {
             return false;
         }
-        let is_confirmed = self.confirmed_at.is_some_and(|at| now >= at + OBJECTION_TIME);
+        let is_confirmed = self.confirmed_at.is_some_and(|at| now >= at + REFUTATION_TIME);
         is_confirmed || self.is_dead_for_single_witness(now, confidence)
     }
 
@@ -167,7 +167,7 @@ impl Liveness {
         if is_contradicted || waits_for_broadcast || (confidence.loses_frames && !is_cleared) {
             return false;
         }
-        let wait = if confidence.expects_witness { SECOND_WITNESS_WITHIN } else { OBJECTION_TIME };
+        let wait = if confidence.expects_witness { SECOND_WITNESS_WITHIN } else { REFUTATION_TIME };
         now >= suspected_at + wait
     }
 
@@ -175,8 +175,8 @@ impl Liveness {
     pub(crate) fn deadline(&self, now: Duration) -> Option<Duration> {
         let of_watch =
             self.watch.into_iter().flat_map(|watch| [self.late_at(), watch.probes.next_at(), self.suspect_at()]);
-        let objections = self.suspected_at().into_iter().chain(self.confirmed_at).map(|at| at + OBJECTION_TIME);
-        of_watch.chain(objections).filter(|at| *at > now).min()
+        let refutations = self.suspected_at().into_iter().chain(self.confirmed_at).map(|at| at + REFUTATION_TIME);
+        of_watch.chain(refutations).filter(|at| *at > now).min()
     }
 
     /// What this node says about the speaker while it watches it.
@@ -247,7 +247,7 @@ impl Liveness {
         let usual = if self.has_kernel {
             self.end_of(Timing::tolerated_silence)
         } else {
-            self.end_of(Timing::silence).saturating_sub(OBJECTION_TIME)
+            self.end_of(Timing::silence).saturating_sub(REFUTATION_TIME)
         };
         usual.max(self.hello_at + self.backoff)
     }

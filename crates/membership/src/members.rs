@@ -176,7 +176,7 @@ impl Members {
             self.circle.add_change(member.remark(RemarkKind::Changed), self.awake);
         }
 
-        // A speaker that has heard a suspicion about itself objects with news.
+        // A speaker that has heard a suspicion about itself refutes it with news.
         let has_missed_suspicion = before.was_suspected_locally && !has_news;
         let was_this_node_away = self.is_starting() || hello.is_reply();
         let was_sender_away = before.was_gone && !was_this_node_away;

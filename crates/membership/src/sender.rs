@@ -12,7 +12,7 @@ use crate::remark::Remark;
 /// The shortest time between two urgent hellos. Chosen: below the rate that a receiver takes for a flood.
 const PAUSE: Duration = Duration::from_millis(3);
 
-/// News is broadcast again after this time. Chosen: an objection that was lost once still arrives in time.
+/// News is broadcast again after this time. Chosen: a refutation that was lost once still arrives in time.
 const REPEAT_AFTER: Duration = Duration::from_millis(25);
 
 /// The replies to a request also serve the hellos in this time after it, in nanoseconds. A speaker that starts is

@@ -120,7 +120,7 @@ pub(crate) fn storm_control(seed: u64, bug: Bug) -> Verdict {
     if limit > 0 { judge(&mut cluster, FAILOVER, WIRE) } else { judge(&mut cluster, 1500.0, 500.0) }
 }
 
-/// A bridge translates MAC addresses, so no frame reaches the address in a hello. The objections keep the owners.
+/// A bridge translates MAC addresses, so no frame reaches the address in a hello. The refutations keep the owners.
 pub(crate) fn without_unicast(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     let before = cluster.owners();

@@ -82,8 +82,8 @@ impl Lan {
         }
         self.members.hear_own_remark(remark);
 
-        let must_object = remark.kind.is_suspicion() && remark.sequence >= self.sender.news_sequence;
-        if must_object && self.state() != State::Starting {
+        let must_refute = remark.kind.is_suspicion() && remark.sequence >= self.sender.news_sequence;
+        if must_refute && self.state() != State::Starting {
             self.sender.hurry(Urgency::News);
         }
         if remark.kind == RemarkKind::Returned && !self.sender.has_requested_since(remark.sequence) {
