@@ -9,12 +9,12 @@ use ironlb_model::MacAddr;
 
 use crate::hello::Hello;
 use crate::member::Member;
-use crate::remark::{MAX_REMARKS, MemberId, Remark};
+use crate::observation::{MAX_OBSERVATIONS, MemberId, Observation};
 
 /// The healthy speakers that a node watches in each direction. Chosen: two witnesses remain if two watchers fail.
 const NEIGHBORS: usize = 2;
 
-/// The limit in each direction, with suspected speakers. Chosen: all watched speakers fit into [`MAX_REMARKS`].
+/// The limit in each direction, with suspected speakers. Chosen: all watched speakers fit into [`MAX_OBSERVATIONS`].
 const MAX_NEIGHBORS: usize = 5;
 
 /// The same for overdue speakers.
@@ -32,7 +32,7 @@ pub(crate) struct Circle {
     /// The speakers that say that they watch this node, and until when they get its fast hellos.
     watchers: BTreeMap<MemberId, Duration>,
     /// The last changes with their times, the newest first.
-    changes: VecDeque<(Remark, Duration)>,
+    changes: VecDeque<(Observation, Duration)>,
 }
 
 impl Circle {
@@ -73,7 +73,7 @@ impl Circle {
 
     /// Notes whether the sender of a hello watches this node. Returns true if it has just begun to.
     pub(crate) fn update_watcher(&mut self, sender: MemberId, hello: &Hello, until: Duration) -> bool {
-        if hello.remarks_about(self.own).any(|remark| remark.kind.is_from_watcher()) {
+        if hello.observations_about(self.own).any(|observation| observation.kind.is_from_watcher()) {
             return self.watchers.insert(sender, until).is_none();
         }
         self.remove_watcher(sender);
@@ -84,10 +84,10 @@ impl Circle {
         self.watchers.remove(&id);
     }
 
-    pub(crate) fn add_change(&mut self, change: Remark, now: Duration) {
+    pub(crate) fn add_change(&mut self, change: Observation, now: Duration) {
         self.changes.retain(|(older, _)| older.member != change.member || older.kind != change.kind);
         self.changes.push_front((change, now));
-        self.changes.truncate(MAX_REMARKS);
+        self.changes.truncate(MAX_OBSERVATIONS);
     }
 
     pub(crate) fn forget_expired(&mut self, now: Duration) {
@@ -100,10 +100,10 @@ impl Circle {
         self.watched.iter().chain(self.watchers.keys()).filter_map(|id| Some(all.get(id)?.mac)).collect()
     }
 
-    /// The remarks for a hello, the most important first.
-    pub(crate) fn remarks(&self, all: &AllMembers, now: Duration) -> impl Iterator<Item = Remark> {
+    /// The observations for a hello, the most important first.
+    pub(crate) fn observations(&self, all: &AllMembers, now: Duration) -> impl Iterator<Item = Observation> {
         let watched = self.watched.iter().filter_map(|id| all.get(id));
-        let of_watched = watched.map(move |member| member.remark(member.liveness.remark_kind(now)));
+        let of_watched = watched.map(move |member| member.observation(member.liveness.observation_kind(now)));
         of_watched.chain(self.changes.iter().map(|(change, _)| *change))
     }
 }

@@ -7,7 +7,7 @@ use ironlb_model::{Carrier, Health, LinkQuality, MacAddr, NodeName};
 
 use crate::claims::{Claim, Epoch};
 use crate::keys::TRAILER;
-use crate::remark::{MAX_REMARKS, MemberId, Remark, RemarkKind};
+use crate::observation::{MAX_OBSERVATIONS, MemberId, Observation, ObservationKind};
 
 /// The first bytes of every hello. The last one is the format. It changes only if older speakers must ignore the hello.
 const MAGIC: [u8; 4] = *b"ilb\x04";
@@ -92,8 +92,8 @@ pub struct Hello {
     pub ipv6: Option<Ipv6Addr>,
     /// A part of the sender's claims.
     pub part: Part,
-    /// What the sender knows about other speakers, at most 14 remarks.
-    pub remarks: Vec<Remark>,
+    /// What the sender knows about other speakers, at most 14 observations.
+    pub observations: Vec<Observation>,
 }
 
 /// A part of a table of claims. A long table needs several hellos.
@@ -116,27 +116,27 @@ pub(crate) fn claim_length(vip: IpAddr) -> usize {
 
 /// The bytes for claims in a hello of this node.
 pub(crate) fn room_for_claims(node: &NodeName) -> usize {
-    MAX_LENGTH.saturating_sub(HEADER + node.as_str().len() + MAX_REMARKS * REMARK_LENGTH + TRAILER)
+    MAX_LENGTH.saturating_sub(HEADER + node.as_str().len() + MAX_OBSERVATIONS * OBSERVATION_LENGTH + TRAILER)
 }
 
-/// The bytes of a hello without the name of the node, the claims and the remarks.
+/// The bytes of a hello without the name of the node, the claims and the observations.
 const HEADER: usize = 4 + 2 + 1 + 2 + 4 + 8 + 8 + 8 + 4 + 2 + 2 + 6 + 4 + 16 + 1 + 2 + 2 + 1;
 
-const REMARK_LENGTH: usize = 1 + 8 + 4 + 6 + 8;
+const OBSERVATION_LENGTH: usize = 1 + 8 + 4 + 6 + 8;
 
 impl Hello {
-    /// The ID by which remarks name the sender.
+    /// The ID by which observations name the sender.
     #[must_use]
     pub fn sender(&self) -> MemberId {
         MemberId::new(&self.node, self.interface)
     }
 
-    pub(crate) fn remarks_about(&self, member: MemberId) -> impl Iterator<Item = &Remark> {
-        self.remarks.iter().filter(move |remark| remark.member == member)
+    pub(crate) fn observations_about(&self, member: MemberId) -> impl Iterator<Item = &Observation> {
+        self.observations.iter().filter(move |observation| observation.member == member)
     }
 
     pub(crate) fn is_reply(&self) -> bool {
-        !self.is_request && self.remarks.iter().any(|remark| remark.kind == RemarkKind::Addressed)
+        !self.is_request && self.observations.iter().any(|observation| observation.kind == ObservationKind::Addressed)
     }
 
     /// The bytes to pass to [`Keys::sign`](crate::Keys::sign).
@@ -198,8 +198,8 @@ impl Hello {
         }
         bytes.extend(u16::try_from(self.health.stale_for.as_secs()).unwrap_or(u16::MAX).to_be_bytes());
 
-        bytes.push(u8::try_from(self.remarks.len()).unwrap_or(u8::MAX));
-        for Remark { kind, member, mac, sequence } in &self.remarks {
+        bytes.push(u8::try_from(self.observations.len()).unwrap_or(u8::MAX));
+        for Observation { kind, member, mac, sequence } in &self.observations {
             bytes.push(*kind as u8);
             bytes.extend(member.node.to_be_bytes());
             bytes.extend(member.interface.to_be_bytes());
@@ -249,7 +249,7 @@ impl Hello {
         let claim_count = u16::from_be_bytes(bytes.take()?);
         let claims: Option<Vec<(IpAddr, Claim)>> = (0..claim_count).map(|_| bytes.take_claim()).collect();
         let stale_for = Duration::from_secs(u16::from_be_bytes(bytes.take()?).into());
-        let remarks = bytes.take_remarks()?;
+        let observations = bytes.take_observations()?;
 
         let is_complete = interval > Duration::ZERO && multiplier > 0 && index < count && !node.as_str().is_empty();
         let part = Part { generation, index, count, claims: claims? };
@@ -270,7 +270,7 @@ impl Hello {
             ipv4,
             ipv6,
             part,
-            remarks,
+            observations,
         })
     }
 }
@@ -295,9 +295,9 @@ impl<'b> Bytes<'b> {
         Some(MacAddr(self.take()?)).filter(|mac| mac.is_unicast())
     }
 
-    fn take_remarks(&mut self) -> Option<Vec<Remark>> {
+    fn take_observations(&mut self) -> Option<Vec<Observation>> {
         let [count] = self.take()?;
-        let mut remarks = Vec::new();
+        let mut observations = Vec::new();
         for _ in 0..count {
             let [code] = self.take()?;
             let node = u64::from_be_bytes(self.take()?);
@@ -305,11 +305,11 @@ impl<'b> Bytes<'b> {
             let mac = self.take_mac()?;
             let sequence = u64::from_be_bytes(self.take()?);
             // A later version can add kinds.
-            if let Some(kind) = RemarkKind::ALL.into_iter().find(|kind| *kind as u8 == code) {
-                remarks.push(Remark { kind, member: MemberId { node, interface }, mac, sequence });
+            if let Some(kind) = ObservationKind::ALL.into_iter().find(|kind| *kind as u8 == code) {
+                observations.push(Observation { kind, member: MemberId { node, interface }, mac, sequence });
             }
         }
-        Some(remarks)
+        Some(observations)
     }
 
     fn take_claim(&mut self) -> Option<(IpAddr, Claim)> {
@@ -350,7 +350,7 @@ mod tests {
                 ipv4: Some(Ipv4Addr::new(192, 0, 2, 1)),
                 ipv6: None,
                 part: Part { count: 1, ..Part::default() },
-                remarks: Vec::new(),
+                observations: Vec::new(),
             }
         }
     }
@@ -363,7 +363,12 @@ mod tests {
             link: LinkQuality::Lossy,
             health: Health { carrier: Carrier::Lost, stale_for: Duration::from_secs(258) },
             part: Part { generation: 1, index: 0, count: 1, claims },
-            remarks: vec![Remark { kind: RemarkKind::Missing, member, mac: MacAddr([4; 6]), sequence: 6 }],
+            observations: vec![Observation {
+                kind: ObservationKind::Missing,
+                member,
+                mac: MacAddr([4; 6]),
+                sequence: 6,
+            }],
             ..Hello::example()
         }
     }
@@ -392,7 +397,7 @@ mod tests {
         expected.extend([1, 3, 0xba, 0x78, 0x16, 0xbf, 0x8f, 0x01, 0xcf, 0xea, 0, 0, 0, 3]);
         expected.extend([4, 4, 4, 4, 4, 4, 0, 0, 0, 0, 0, 0, 0, 6]);
         assert_eq!(hello(vec![([192, 0, 2, 200].into(), claim)]).encode(), expected);
-        assert_eq!(expected.len(), HEADER + 2 + REMARK_LENGTH + claim_length([192, 0, 2, 200].into()));
+        assert_eq!(expected.len(), HEADER + 2 + OBSERVATION_LENGTH + claim_length([192, 0, 2, 200].into()));
     }
 
     #[test]

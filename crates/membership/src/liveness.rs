@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::observation::{MemberId, ObservationKind};
 use crate::prober::{KernelProbes, KernelTarget, Prober};
-use crate::remark::{MemberId, RemarkKind};
 use crate::timing::{OVERDUE, Timing};
 
 /// The time in which a speaker can refute a suspicion. Chosen: the rest of the third interval after the probes.
@@ -42,7 +42,7 @@ pub(crate) struct Confidence {
     pub(crate) loses_frames: bool,
     /// True if probes show that its own link has not caused that.
     pub(crate) is_link_proven: bool,
-    /// True if the last remarks about this node say that its hellos arrive.
+    /// True if the last observations about this node say that its hellos arrive.
     pub(crate) is_heard: bool,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct Liveness {
     pub(crate) hello_at: Duration,
     /// The last hello that came late.
     pub(crate) resumed_at: Duration,
-    /// The last hello, or the last remark that another node hears the speaker.
+    /// The last hello, or the last observation that another node hears the speaker.
     sign_of_life_at: Duration,
     /// From this time on, this node watches the speaker wherever it is in the circle.
     pub(crate) overdue_at: Duration,
@@ -180,14 +180,14 @@ impl Liveness {
     }
 
     /// What this node says about the speaker while it watches it.
-    pub(crate) fn remark_kind(&self, now: Duration) -> RemarkKind {
+    pub(crate) fn observation_kind(&self, now: Duration) -> ObservationKind {
         if self.is_suspected_locally() {
-            RemarkKind::Missing
+            ObservationKind::Missing
         } else if now < self.hello_at + self.timing.late_after().min(self.own_timing.late_after()) {
             // The own setting is a limit, so that a false timeout does not become a long series of signs of life.
-            RemarkKind::Heard
+            ObservationKind::Heard
         } else {
-            RemarkKind::Late
+            ObservationKind::Late
         }
     }
 

@@ -9,8 +9,8 @@ use ironlb_model::{Health, LinkQuality, MacAddr, NodeName};
 use crate::claim_table::ReceivedTable;
 use crate::hello::{Hello, State, health_level};
 use crate::liveness::Liveness;
+use crate::observation::{MemberId, Observation, ObservationKind};
 use crate::prober::{KernelTarget, Prober};
-use crate::remark::{MemberId, Remark, RemarkKind};
 use crate::timing::{FIRST_PARTS_WITHIN, OVERDUE, PARTS_WITHIN, Timing};
 
 /// The limits of the pause after a request because of an old hello. It doubles while no reply comes. Chosen: a replay
@@ -139,7 +139,7 @@ impl Member {
     }
 
     fn is_new(&self, hello: &Hello, receiver: Receiver) -> bool {
-        let mut quoted = hello.remarks_about(receiver.id).map(|remark| remark.sequence);
+        let mut quoted = hello.observations_about(receiver.id).map(|observation| observation.sequence);
         hello.sequence > self.old_up_to || quoted.any(|own| self.own_sequence < own && own <= receiver.sequence)
     }
 
@@ -171,7 +171,7 @@ impl Member {
         }
 
         // A watcher sends fast hellos by unicast. A speaker that does not hear this node sends none.
-        let is_watcher = hello.remarks_about(receiver.id).any(|remark| remark.kind.is_from_watcher());
+        let is_watcher = hello.observations_about(receiver.id).any(|observation| observation.kind.is_from_watcher());
         let since = self.only_broadcasts_since.unwrap_or(receiver.awake);
         self.only_broadcasts_since = (hello.is_broadcast && is_watcher).then_some(since);
 
@@ -199,9 +199,9 @@ impl Member {
         self.liveness.probe(awake, KernelTarget { mac: self.mac, addresses: &self.addresses, gateways }, prober)
     }
 
-    pub(crate) fn remark(&self, kind: RemarkKind) -> Remark {
-        let sequence = if kind == RemarkKind::Changed { self.news } else { self.sequence };
-        Remark { kind, member: self.id, mac: self.mac, sequence }
+    pub(crate) fn observation(&self, kind: ObservationKind) -> Observation {
+        let sequence = if kind == ObservationKind::Changed { self.news } else { self.sequence };
+        Observation { kind, member: self.id, mac: self.mac, sequence }
     }
 
     /// The health now. The last hello can be seconds old.
@@ -270,9 +270,13 @@ mod tests {
             ("the sender's clock was set back", 92_010, 5, 92_000, Heard::Alive),
             ("its next hello", 92_100, 6, 0, Heard::Alive),
         ] {
-            let quote =
-                Remark { kind: RemarkKind::Addressed, member: MemberId::default(), mac: member.mac, sequence: quoted };
-            let hello = Hello { sequence, remarks: vec![quote], ..Hello::example() };
+            let quote = Observation {
+                kind: ObservationKind::Addressed,
+                member: MemberId::default(),
+                mac: member.mac,
+                sequence: quoted,
+            };
+            let hello = Hello { sequence, observations: vec![quote], ..Hello::example() };
             assert_eq!(member.hear(&hello, at(millis)), expected, "{name}");
         }
     }

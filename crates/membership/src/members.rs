@@ -14,8 +14,8 @@ use crate::io::Expected;
 use crate::liveness::Confidence;
 use crate::member::{Heard, Member, Receiver};
 use crate::notice::{ClaimCause, Notice};
+use crate::observation::{MemberId, Observation, ObservationKind};
 use crate::prober::{KernelTarget, Prober};
-use crate::remark::{MemberId, Remark, RemarkKind};
 use crate::sender::Urgency;
 use crate::timing::{BROADCAST_PERIOD, DEAF, SEARCH_PERIOD, SEARCH_TIME, START, Timing};
 
@@ -92,7 +92,7 @@ pub struct Members {
     last_death_at: Duration,
 
     loses_frames_until: Duration,
-    /// The highest own sequence number in a remark that this node is heard, and in a suspicion about it.
+    /// The highest own sequence number in an observation that this node is heard, and in a suspicion about it.
     own_last_heard: u64,
     own_last_suspected: u64,
 
@@ -126,7 +126,8 @@ impl Members {
         was_starting && !self.is_starting()
     }
 
-    /// Takes a hello without its remarks. Returns what changed, and a notice if the speaker came, returned or left.
+    /// Takes a hello without its observations. Returns what changed, and a notice if the speaker came, returned or
+    /// left.
     pub(crate) fn hear(&mut self, id: MemberId, hello: &Hello, own_sequence: u64) -> (Heard, Option<Notice>) {
         if !self.make_room(id, &hello.node) {
             return (Heard::Nothing, None);
@@ -158,7 +159,8 @@ impl Members {
         (heard, self.update_circle(id, hello, before))
     }
 
-    /// Updates the watchers and the remarks after a new hello. Returns a notice if the speaker came, returned or left.
+    /// Updates the watchers and the observations after a new hello. Returns a notice if the speaker came, returned or
+    /// left.
     fn update_circle(&mut self, id: MemberId, hello: &Hello, before: BeforeHello) -> Option<Notice> {
         let member = self.all.get(&id)?;
         if member.is_gone {
@@ -166,14 +168,14 @@ impl Members {
                 return None;
             }
             self.circle.remove_watcher(id);
-            self.circle.add_change(member.remark(RemarkKind::Dead), self.awake);
+            self.circle.add_change(member.observation(ObservationKind::Dead), self.awake);
             return Some(Notice::Left { node: hello.node.clone() });
         }
 
         self.has_new_watcher |= self.circle.update_watcher(id, hello, self.awake + self.timing.tolerated_silence());
         let has_news = hello.news != before.news;
         if has_news {
-            self.circle.add_change(member.remark(RemarkKind::Changed), self.awake);
+            self.circle.add_change(member.observation(ObservationKind::Changed), self.awake);
         }
 
         // A speaker that has heard a suspicion about itself refutes it with news.
@@ -181,7 +183,7 @@ impl Members {
         let was_this_node_away = self.is_starting() || hello.is_reply();
         let was_sender_away = before.was_gone && !was_this_node_away;
         if has_missed_suspicion || was_sender_away {
-            self.circle.add_change(member.remark(RemarkKind::Returned), self.awake);
+            self.circle.add_change(member.observation(ObservationKind::Returned), self.awake);
         }
 
         if before.was_gone {
@@ -225,28 +227,28 @@ impl Members {
         self.claims = self.all.values().map(|member| member.table.len()).sum();
     }
 
-    /// Takes a remark about a third speaker.
-    pub(crate) fn hear_remark(&mut self, witness: MemberId, remark: Remark) {
-        let Some(member) = self.all.get_mut(&remark.member).filter(|member| !member.is_gone) else { return };
-        if remark.kind == RemarkKind::Heard {
+    /// Takes an observation about a third speaker.
+    pub(crate) fn hear_observation(&mut self, witness: MemberId, observation: Observation) {
+        let Some(member) = self.all.get_mut(&observation.member).filter(|member| !member.is_gone) else { return };
+        if observation.kind == ObservationKind::Heard {
             member.liveness.hear_sign_of_life(self.awake);
             member.liveness.withdraw_suspicion(witness);
         }
-        if remark.kind.is_suspicion() && remark.sequence >= member.news {
+        if observation.kind.is_suspicion() && observation.sequence >= member.news {
             member.liveness.hear_suspicion(self.awake, witness);
-            member.old_up_to = member.old_up_to.max(remark.sequence);
+            member.old_up_to = member.old_up_to.max(observation.sequence);
             if self.suspects.insert(member.id) {
                 self.next_choice_at = self.awake;
             }
         }
     }
 
-    /// Takes a remark about this speaker.
-    pub(crate) fn hear_own_remark(&mut self, remark: Remark) {
-        if remark.kind == RemarkKind::Heard {
-            self.own_last_heard = self.own_last_heard.max(remark.sequence);
-        } else if remark.kind.is_suspicion() {
-            self.own_last_suspected = self.own_last_suspected.max(remark.sequence);
+    /// Takes an observation about this speaker.
+    pub(crate) fn hear_own_observation(&mut self, observation: Observation) {
+        if observation.kind == ObservationKind::Heard {
+            self.own_last_heard = self.own_last_heard.max(observation.sequence);
+        } else if observation.kind.is_suspicion() {
+            self.own_last_suspected = self.own_last_suspected.max(observation.sequence);
         }
     }
 
@@ -266,11 +268,11 @@ impl Members {
     }
 
     /// Expects a hello of each living speaker soon, because this node may have missed its death. Returns them.
-    pub(crate) fn expect_replies(&mut self) -> Vec<Remark> {
+    pub(crate) fn expect_replies(&mut self) -> Vec<Observation> {
         let mut living = Vec::new();
         for member in self.all.values_mut().filter(|member| !member.is_gone) {
             member.liveness.overdue_at = self.awake + OVERDUE_AFTER_REQUEST;
-            living.push(member.remark(RemarkKind::Addressed));
+            living.push(member.observation(ObservationKind::Addressed));
         }
         living
     }
@@ -330,7 +332,7 @@ impl Members {
                 member.is_gone = true;
                 self.last_death_at = self.awake;
                 self.circle.remove_watcher(id);
-                self.circle.add_change(member.remark(RemarkKind::Dead), self.awake);
+                self.circle.add_change(member.observation(ObservationKind::Dead), self.awake);
                 gone.push((id, Notice::Gone { node: member.node.clone(), silent: member.silent(self.awake) }));
             } else if member.liveness.witnesses() > 0 {
                 self.suspects.insert(id);
@@ -360,9 +362,9 @@ impl Members {
         self.circle.fast_receivers(&self.all)
     }
 
-    /// The remarks for a hello, the most important first.
-    pub(crate) fn remarks(&self) -> impl Iterator<Item = Remark> {
-        self.circle.remarks(&self.all, self.awake)
+    /// The observations for a hello, the most important first.
+    pub(crate) fn observations(&self) -> impl Iterator<Item = Observation> {
+        self.circle.observations(&self.all, self.awake)
     }
 
     /// The time between two broadcasts without news.
@@ -406,14 +408,14 @@ impl Members {
         self.awake < self.loses_frames_until && self.watched().next().is_some() && self.nodes_to_probe().is_none()
     }
 
-    /// True if the remark shows a hello that this node has missed, and that may have unknown claims.
-    pub(crate) fn has_missed(&self, remark: Remark) -> bool {
-        if !matches!(remark.kind, RemarkKind::Heard | RemarkKind::Late | RemarkKind::Changed) {
+    /// True if the observation shows a hello that this node has missed, and that may have unknown claims.
+    pub(crate) fn has_missed(&self, observation: Observation) -> bool {
+        if !matches!(observation.kind, ObservationKind::Heard | ObservationKind::Late | ObservationKind::Changed) {
             return false;
         }
-        match self.all.get(&remark.member).filter(|member| member.sequence > 0) {
-            Some(member) if member.is_gone => remark.sequence > member.old_up_to,
-            Some(member) => remark.kind == RemarkKind::Changed && remark.sequence > member.sequence,
+        match self.all.get(&observation.member).filter(|member| member.sequence > 0) {
+            Some(member) if member.is_gone => observation.sequence > member.old_up_to,
+            Some(member) => observation.kind == ObservationKind::Changed && observation.sequence > member.sequence,
             None => true,
         }
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use crate::remark::{MemberId, Remark, RemarkKind};
+use crate::observation::{MemberId, Observation, ObservationKind};
 use crate::timing::OVERDUE;
 
 /// The wait before the first request, and between the first ones. Chosen: a hello on its way has arrived by then.
@@ -22,7 +22,7 @@ const BETWEEN_HELLOS: Duration = Duration::from_millis(2);
 /// Hellos can be sent this much ahead of the average, so that the rate needs no timer of its own.
 const BURST: Duration = Duration::from_millis(30);
 
-/// Remarks about further speakers cause no request, so that a host with the key cannot fill the memory.
+/// Observations about further speakers cause no request, so that a host with the key cannot fill the memory.
 const MAX_AWAITED: usize = 2_000;
 
 /// Why this node wants a hello of a speaker.
@@ -36,10 +36,10 @@ pub(crate) enum Need {
 
 #[derive(Debug, Clone, Copy)]
 struct Awaited {
-    speaker: Remark,
+    speaker: Observation,
     need: Need,
     since: Duration,
-    /// The requests end at this time, unless another remark asks for them.
+    /// The requests end at this time, unless another observation asks for them.
     until: Duration,
     next_at: Duration,
 }
@@ -48,7 +48,7 @@ struct Awaited {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Unicast {
     /// The receiver, and the sequence number to quote.
-    pub(crate) to: Remark,
+    pub(crate) to: Observation,
     pub(crate) is_request: bool,
     /// The index of the part of the own table.
     pub(crate) part: usize,
@@ -66,8 +66,8 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Sends requests to the speaker of this remark until a hello of it arrives.
-    pub(crate) fn await_hello(&mut self, speaker: Remark, need: Need, now: Duration) {
+    /// Sends requests to the speaker of this observation until a hello of it arrives.
+    pub(crate) fn await_hello(&mut self, speaker: Observation, need: Need, now: Duration) {
         let until = now + REPLY_WITHIN;
         if let Some(awaited) = self.awaited.get_mut(&speaker.member) {
             *awaited = Awaited { speaker, need, until, ..*awaited };
@@ -82,17 +82,17 @@ impl Requests {
     }
 
     /// Sends a single request.
-    pub(crate) fn request(&mut self, to: Remark) {
+    pub(crate) fn request(&mut self, to: Observation) {
         self.enqueue(to).is_request = true;
     }
 
     /// Sends all `parts` of the own table.
-    pub(crate) fn reply(&mut self, to: Remark, parts: usize) {
+    pub(crate) fn reply(&mut self, to: Observation, parts: usize) {
         self.enqueue(to).further = parts.saturating_sub(1);
     }
 
-    fn enqueue(&mut self, to: Remark) -> &mut Unicast {
-        let to = Remark { kind: RemarkKind::Addressed, ..to };
+    fn enqueue(&mut self, to: Observation) -> &mut Unicast {
+        let to = Observation { kind: ObservationKind::Addressed, ..to };
         let unicast = self.outgoing.entry(to.member).or_insert(Unicast { to, is_request: false, part: 0, further: 0 });
         unicast.to = to;
         unicast
@@ -148,8 +148,13 @@ mod tests {
 
     use super::*;
 
-    fn speaker(node: u64) -> Remark {
-        Remark { kind: RemarkKind::Heard, member: MemberId { node, interface: 2 }, mac: MacAddr([2; 6]), sequence: 1 }
+    fn speaker(node: u64) -> Observation {
+        Observation {
+            kind: ObservationKind::Heard,
+            member: MemberId { node, interface: 2 },
+            mac: MacAddr([2; 6]),
+            sequence: 1,
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use ironlb_model::{Health, LinkQuality, MacAddr, SplitMix64, Timestamp};
 
 use crate::hello::{HealthLevel, Hello, Part, State, health_level};
 use crate::io::{Config, Link};
-use crate::remark::Remark;
+use crate::observation::Observation;
 
 /// The shortest time between two urgent hellos. Chosen: below the rate that a receiver takes for a flood.
 const PAUSE: Duration = Duration::from_millis(3);
@@ -71,7 +71,7 @@ pub(crate) struct Content {
     pub(crate) is_broadcast: bool,
     pub(crate) quality: LinkQuality,
     pub(crate) part: Part,
-    pub(crate) remarks: Vec<Remark>,
+    pub(crate) observations: Vec<Observation>,
 }
 
 #[derive(Debug, Clone)]
@@ -214,7 +214,7 @@ impl Sender {
             ipv4: link.ipv4,
             ipv6: link.ipv6,
             part: content.part,
-            remarks: content.remarks,
+            observations: content.observations,
         }
     }
 

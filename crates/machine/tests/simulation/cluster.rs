@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, Objects, Snapshot};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Speaker, WriteThrottle};
-use ironlb_membership::{Config, Hello, Keys, Notice, RemarkKind, Timing};
+use ironlb_membership::{Config, Hello, Keys, Notice, ObservationKind, Timing};
 use ironlb_model::{
     Endpoints, EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Reducer, SpeakerReport, SplitMix64,
     Timestamp,
@@ -53,7 +53,7 @@ pub(crate) enum Bug {
     LeavesAtOnce,
     /// Ignores all hellos.
     IgnoresHellos,
-    IgnoresRemark(RemarkKind),
+    IgnoresObservation(ObservationKind),
     /// Answers for new vips at once.
     NeverProbes,
     /// Uses only the newest key.
@@ -259,12 +259,12 @@ pub(crate) fn with_first_key(mut site: Snapshot) -> Snapshot {
 
 /// The hello as a speaker with this bug reads it.
 fn as_read(payload: Vec<u8>, bug: Bug) -> Vec<u8> {
-    if !matches!(bug, Bug::TakesWhatItLikes | Bug::IgnoresRemark(_)) {
+    if !matches!(bug, Bug::TakesWhatItLikes | Bug::IgnoresObservation(_)) {
         return payload;
     }
     let mut hello = Hello::parse(&payload).unwrap();
     hello.part.claims.iter_mut().for_each(|(_, claim)| claim.is_offered |= bug == Bug::TakesWhatItLikes);
-    hello.remarks.retain(|remark| bug != Bug::IgnoresRemark(remark.kind));
+    hello.observations.retain(|observation| bug != Bug::IgnoresObservation(observation.kind));
     signed(&hello)
 }
 

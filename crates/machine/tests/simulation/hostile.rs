@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_membership::{Claim, Epoch, Hello, RemarkKind, State};
+use ironlb_membership::{Claim, Epoch, Hello, ObservationKind, State};
 use ironlb_model::{Carrier, MacAddr};
 
 use crate::cluster::{Bug, Cluster, Fault, signed};
@@ -121,10 +121,10 @@ fn falsify(hello: &mut Hello, vips: &[IpAddr], random: &mut Random) {
                 hello.is_request = true;
             }
             11 => {
-                for remark in &mut hello.remarks {
-                    remark.kind = random.one_of(&RemarkKind::ALL);
-                    remark.member.interface ^= random.one_of(&[0, 0, 1]);
-                    remark.sequence = random.one_of(&[0, remark.sequence, u64::MAX]);
+                for observation in &mut hello.observations {
+                    observation.kind = random.one_of(&ObservationKind::ALL);
+                    observation.member.interface ^= random.one_of(&[0, 0, 1]);
+                    observation.sequence = random.one_of(&[0, observation.sequence, u64::MAX]);
                 }
             }
             _ => {

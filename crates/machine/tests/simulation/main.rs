@@ -29,7 +29,7 @@ mod watcher;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_membership::RemarkKind;
+use ironlb_membership::ObservationKind;
 use ironlb_model::{NodeName, TrafficPolicy};
 use ironlb_sim::site;
 use proptest::prelude::*;
@@ -631,8 +631,8 @@ proptest! {
 #[test]
 fn every_fault_in_the_speakers_is_found() {
     let faults: [(Bug, Scenario); 12] = [
-        (Bug::IgnoresRemark(RemarkKind::Changed), bad_links::storm_control),
-        (Bug::IgnoresRemark(RemarkKind::Returned), paused),
+        (Bug::IgnoresObservation(ObservationKind::Changed), bad_links::storm_control),
+        (Bug::IgnoresObservation(ObservationKind::Returned), paused),
         (Bug::ForgetsEarlierKeys, keys::replaced),
         (Bug::NeverProbes, new_vips),
         (Bug::NoFence, stopped),

@@ -6,7 +6,7 @@ use super::Lan;
 use crate::hello::{Hello, State};
 use crate::io::Output;
 use crate::member::Heard;
-use crate::remark::{MAX_REMARKS, MemberId, Remark, RemarkKind};
+use crate::observation::{MAX_OBSERVATIONS, MemberId, Observation, ObservationKind};
 use crate::requests::{Need, Unicast};
 use crate::sender::{Content, Urgency};
 
@@ -15,7 +15,8 @@ impl Lan {
     pub fn hear(&mut self, now: Timestamp, hello: &Hello) {
         self.hear_any(now);
         let id = hello.sender();
-        let sender = Remark { kind: RemarkKind::Addressed, member: id, mac: hello.mac, sequence: hello.sequence };
+        let sender =
+            Observation { kind: ObservationKind::Addressed, member: id, mac: hello.mac, sequence: hello.sequence };
         let was_late = self.members.get(id).is_some_and(|member| member.liveness.is_late(self.members.awake()));
         let has_turned_bad = hello.link != LinkQuality::Good && self.members.is_watched_with_good_link(id);
         let (heard, notice) = self.members.hear(id, hello, self.sender.sequence);
@@ -25,15 +26,18 @@ impl Lan {
             Heard::Nothing => {}
             Heard::Old => self.requests.request(sender),
             Heard::Alive | Heard::Health | Heard::Change => {
-                let mut own_remarks = hello.remarks_about(self.members.own_id());
-                if was_late || own_remarks.any(|remark| matches!(remark.kind, RemarkKind::Late | RemarkKind::Missing)) {
+                let mut own_observations = hello.observations_about(self.members.own_id());
+                if was_late
+                    || own_observations
+                        .any(|observation| matches!(observation.kind, ObservationKind::Late | ObservationKind::Missing))
+                {
                     self.own_link.note_late_hellos(id, self.members.awake());
                 }
                 if has_turned_bad {
                     self.own_link.note_bad_link(self.members.awake());
                 }
                 self.read_claims(hello, heard);
-                self.read_remarks(id, hello);
+                self.read_observations(id, hello);
                 self.follow_up(sender, hello);
             }
         }
@@ -60,51 +64,51 @@ impl Lan {
         }
     }
 
-    fn read_remarks(&mut self, sender: MemberId, hello: &Hello) {
-        // The remarks of a deaf speaker are out of date.
+    fn read_observations(&mut self, sender: MemberId, hello: &Hello) {
+        // The observations of a deaf speaker are out of date.
         if hello.state == State::Deaf {
             return;
         }
         let own = self.members.own_id();
-        for remark in &hello.remarks {
-            if remark.member == own {
-                self.read_own_remark(*remark);
-            } else if remark.member.node != own.node {
-                self.read_third_party_remark(sender, *remark);
+        for observation in &hello.observations {
+            if observation.member == own {
+                self.read_own_observation(*observation);
+            } else if observation.member.node != own.node {
+                self.read_third_party_observation(sender, *observation);
             }
         }
     }
 
-    fn read_own_remark(&mut self, remark: Remark) {
-        // The remark quotes a forged hello.
-        if remark.sequence > self.sender.sequence {
+    fn read_own_observation(&mut self, observation: Observation) {
+        // The observation quotes a forged hello.
+        if observation.sequence > self.sender.sequence {
             return;
         }
-        self.members.hear_own_remark(remark);
+        self.members.hear_own_observation(observation);
 
-        let must_refute = remark.kind.is_suspicion() && remark.sequence >= self.sender.news_sequence;
+        let must_refute = observation.kind.is_suspicion() && observation.sequence >= self.sender.news_sequence;
         if must_refute && self.state() != State::Starting {
             self.sender.hurry(Urgency::News);
         }
-        if remark.kind == RemarkKind::Returned && !self.sender.has_requested_since(remark.sequence) {
+        if observation.kind == ObservationKind::Returned && !self.sender.has_requested_since(observation.sequence) {
             self.request_claims();
         }
     }
 
-    fn read_third_party_remark(&mut self, sender: MemberId, remark: Remark) {
-        self.members.hear_remark(sender, remark);
-        if self.members.has_missed(remark) {
-            self.requests.await_hello(remark, Need::UnknownClaims, self.members.awake());
+    fn read_third_party_observation(&mut self, sender: MemberId, observation: Observation) {
+        self.members.hear_observation(sender, observation);
+        if self.members.has_missed(observation) {
+            self.requests.await_hello(observation, Need::UnknownClaims, self.members.awake());
         }
 
         // No review finds a speaker dead that this node has never heard.
-        if remark.kind == RemarkKind::Dead && self.members.get(remark.member).is_none() {
-            self.requests.stop_awaiting(remark.member);
+        if observation.kind == ObservationKind::Dead && self.members.get(observation.member).is_none() {
+            self.requests.stop_awaiting(observation.member);
         }
     }
 
     /// Plans the next hellos to the sender of a new hello.
-    fn follow_up(&mut self, sender: Remark, hello: &Hello) {
+    fn follow_up(&mut self, sender: Observation, hello: &Hello) {
         if hello.is_request {
             self.requests.reply(sender, self.owners.own.part_count());
         }
@@ -129,9 +133,15 @@ impl Lan {
         let awake = self.members.awake();
         self.requests.repeat(awake);
         while let Some(Unicast { to, is_request, part, .. }) = self.requests.take_unicast(awake) {
-            let remarks = std::iter::once(to).chain(self.members.remarks()).take(MAX_REMARKS).collect();
-            let content =
-                Content { state, is_request, is_broadcast: false, quality, part: self.owners.own.part(part), remarks };
+            let observations = std::iter::once(to).chain(self.members.observations()).take(MAX_OBSERVATIONS).collect();
+            let content = Content {
+                state,
+                is_request,
+                is_broadcast: false,
+                quality,
+                part: self.owners.own.part(part),
+                observations,
+            };
             let hello = self.sender.hello(self.now, &self.link, content);
             self.outputs.push_back(Output::Hello(hello, vec![to.mac]));
         }
@@ -152,14 +162,14 @@ impl Lan {
             return;
         }
 
-        let remarks = self.members.remarks().take(MAX_REMARKS).collect();
+        let observations = self.members.observations().take(MAX_OBSERVATIONS).collect();
         let content = Content {
             state,
             is_request: delivery.is_request,
             is_broadcast: delivery.to_all,
             quality: self.link_quality(),
             part: self.owners.own.next_part(),
-            remarks,
+            observations,
         };
         let hello = self.sender.hello(self.now, &self.link, content);
         self.outputs.push_back(Output::Hello(hello, receivers));

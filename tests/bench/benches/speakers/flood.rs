@@ -89,7 +89,7 @@ fn hellos(node: &str, mac: MacAddr, keys: &Keys) -> Result<Vec<Vec<u8>>> {
             link: Default::default(),
             is_request: false,
             mac,
-            remarks: Vec::new(),
+            observations: Vec::new(),
             health: ironlb_model::Health::default(),
             interval: Duration::from_millis(100),
             multiplier: 3,

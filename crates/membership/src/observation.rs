@@ -1,10 +1,10 @@
-//! What a hello says about other speakers. `docs/design/membership.md` has a table of all remarks.
+//! What a hello says about other speakers. `docs/design/membership.md` has a table of all observations.
 
 use ironlb_model::{MacAddr, NodeName};
 use sha2::{Digest as _, Sha256};
 
-/// The most remarks in one hello. Chosen: all watched nodes fit, and at rest also ten changes.
-pub(crate) const MAX_REMARKS: usize = 14;
+/// The most observations in one hello. Chosen: all watched nodes fit, and at rest also ten changes.
+pub(crate) const MAX_OBSERVATIONS: usize = 14;
 
 /// One interface of one node. The order of the IDs is the order of the circle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -26,7 +26,7 @@ impl MemberId {
 
 /// What the sender knows about a speaker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RemarkKind {
+pub enum ObservationKind {
     /// The sender watches the speaker, and gets its hellos.
     Heard = 1,
     /// The sender watches the speaker, and waits for its hello.
@@ -43,7 +43,7 @@ pub enum RemarkKind {
     Addressed,
 }
 
-impl RemarkKind {
+impl ObservationKind {
     /// All kinds.
     pub const ALL: [Self; 7] =
         [Self::Heard, Self::Late, Self::Missing, Self::Dead, Self::Changed, Self::Returned, Self::Addressed];
@@ -59,13 +59,13 @@ impl RemarkKind {
 
 /// A statement about another speaker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Remark {
+pub struct Observation {
     /// What the sender knows.
-    pub kind: RemarkKind,
+    pub kind: ObservationKind,
     /// The other speaker.
     pub member: MemberId,
     /// Its MAC address, so that a receiver that has never heard it can send it a request.
     pub mac: MacAddr,
-    /// The sequence number of its last hello. For [`RemarkKind::Changed`], that of its news.
+    /// The sequence number of its last hello. For [`ObservationKind::Changed`], that of its news.
     pub sequence: u64,
 }
