@@ -68,8 +68,8 @@ pub struct Hello {
     pub incarnation: u64,
     /// Nanoseconds since 1970. Grows with each hello of this interface.
     pub sequence: u64,
-    /// The sequence number of the sender's last news.
-    pub news: u64,
+    /// The sequence number of the sender's last triggered update.
+    pub state_version: u64,
     /// What the sender can do.
     pub state: State,
     /// True if each receiver must reply with all its claims.
@@ -170,7 +170,7 @@ impl Hello {
         bytes.extend(self.interface.to_be_bytes());
         bytes.extend(self.incarnation.to_be_bytes());
         bytes.extend(self.sequence.to_be_bytes());
-        bytes.extend(self.news.to_be_bytes());
+        bytes.extend(self.state_version.to_be_bytes());
         bytes.extend(self.part.generation.to_be_bytes());
         bytes.extend(self.part.index.to_be_bytes());
         bytes.extend(self.part.count.to_be_bytes());
@@ -236,7 +236,7 @@ impl Hello {
         let interface = u32::from_be_bytes(bytes.take()?);
         let incarnation = u64::from_be_bytes(bytes.take()?);
         let sequence = u64::from_be_bytes(bytes.take()?);
-        let news = u64::from_be_bytes(bytes.take()?);
+        let state_version = u64::from_be_bytes(bytes.take()?);
         let generation = u32::from_be_bytes(bytes.take()?);
         let index = u16::from_be_bytes(bytes.take()?);
         let count = u16::from_be_bytes(bytes.take()?);
@@ -258,7 +258,7 @@ impl Hello {
             interface,
             incarnation,
             sequence,
-            news,
+            state_version,
             state,
             is_request: flags & REQUEST != 0,
             is_broadcast: more_flags & BROADCAST != 0,
@@ -338,7 +338,7 @@ mod tests {
                 interface: 2,
                 incarnation: 7,
                 sequence: 9,
-                news: 8,
+                state_version: 8,
                 state: State::Ready,
                 is_request: false,
                 is_broadcast: false,

@@ -40,8 +40,8 @@ pub(crate) struct Member {
     incarnation: u64,
     /// The sequence number of its last hello, or 0.
     pub(crate) sequence: u64,
-    /// The sequence number of its last news.
-    pub(crate) news: u64,
+    /// The sequence number of its last triggered update.
+    pub(crate) state_version: u64,
     /// Hellos up to this sequence number are old. A suspicion can show a later hello than this node has received.
     pub(crate) old_up_to: u64,
     /// The sequence number of this node when the last hello arrived. A hello that quotes a higher one is newer.
@@ -87,7 +87,7 @@ impl Member {
             addresses: Vec::new(),
             incarnation: hello.incarnation,
             sequence: 0,
-            news: 0,
+            state_version: 0,
             old_up_to: started,
             own_sequence: started,
             next_challenge_at: Duration::ZERO,
@@ -117,7 +117,7 @@ impl Member {
         self.old_up_to = hello.sequence;
         self.own_sequence = receiver.sequence;
         self.challenge_pause = SHORTEST_CHALLENGE_PAUSE;
-        self.news = hello.news;
+        self.state_version = hello.state_version;
         self.mac = hello.mac;
         self.addresses = hello.ipv4.map(IpAddr::from).into_iter().chain(hello.ipv6.map(IpAddr::from)).collect();
 
@@ -200,7 +200,7 @@ impl Member {
     }
 
     pub(crate) fn observation(&self, kind: ObservationKind) -> Observation {
-        let sequence = if kind == ObservationKind::Changed { self.news } else { self.sequence };
+        let sequence = if kind == ObservationKind::Changed { self.state_version } else { self.sequence };
         Observation { kind, member: self.id, mac: self.mac, sequence }
     }
 

@@ -50,7 +50,7 @@ pub(crate) struct Review {
 /// The state of a speaker that its next hello overwrites.
 #[derive(Debug, Clone, Copy)]
 struct BeforeHello {
-    news: u64,
+    state_version: u64,
     was_gone: bool,
     was_suspected_locally: bool,
     was_unreachable: bool,
@@ -60,7 +60,7 @@ struct BeforeHello {
 impl BeforeHello {
     fn of(member: &Member) -> Self {
         Self {
-            news: member.news,
+            state_version: member.state_version,
             was_gone: member.is_gone,
             was_suspected_locally: member.liveness.is_suspected_locally(),
             was_unreachable: member.liveness.was_unreachable(),
@@ -173,13 +173,13 @@ impl Members {
         }
 
         self.has_new_watcher |= self.circle.update_watcher(id, hello, self.awake + self.timing.tolerated_silence());
-        let has_news = hello.news != before.news;
-        if has_news {
+        let has_new_state = hello.state_version != before.state_version;
+        if has_new_state {
             self.circle.add_change(member.observation(ObservationKind::Changed), self.awake);
         }
 
-        // A speaker that has heard a suspicion about itself refutes it with news.
-        let has_missed_suspicion = before.was_suspected_locally && !has_news;
+        // A speaker that has heard a suspicion about itself refutes it with a triggered update.
+        let has_missed_suspicion = before.was_suspected_locally && !has_new_state;
         let was_this_node_away = self.is_starting() || hello.is_reply();
         let was_sender_away = before.was_gone && !was_this_node_away;
         if has_missed_suspicion || was_sender_away {
@@ -234,7 +234,7 @@ impl Members {
             member.liveness.hear_sign_of_life(self.awake);
             member.liveness.withdraw_suspicion(witness);
         }
-        if observation.kind.is_suspicion() && observation.sequence >= member.news {
+        if observation.kind.is_suspicion() && observation.sequence >= member.state_version {
             member.liveness.hear_suspicion(self.awake, witness);
             member.old_up_to = member.old_up_to.max(observation.sequence);
             if self.suspects.insert(member.id) {
@@ -367,7 +367,7 @@ impl Members {
         self.circle.observations(&self.all, self.awake)
     }
 
-    /// The time between two broadcasts without news.
+    /// The time between two broadcasts without a triggered update.
     pub(crate) fn broadcast_period(&self) -> Duration {
         if self.is_starting() && self.misses_all() {
             // A switch port can drop the first frames after the carrier has come.

@@ -35,7 +35,7 @@ pub enum ObservationKind {
     Missing,
     /// The sender has just found the speaker dead, or the speaker has left.
     Dead,
-    /// The speaker has just sent news.
+    /// The speaker has just sent a triggered update.
     Changed,
     /// The sender had lost the speaker, and hears it again.
     Returned,
@@ -66,6 +66,6 @@ pub struct Observation {
     pub member: MemberId,
     /// Its MAC address, so that a receiver that has never heard it can send it a request.
     pub mac: MacAddr,
-    /// The sequence number of its last hello. For [`ObservationKind::Changed`], that of its news.
+    /// The sequence number of its last hello. For [`ObservationKind::Changed`], that of its triggered update.
     pub sequence: u64,
 }

@@ -12,7 +12,8 @@ use crate::observation::Observation;
 /// The shortest time between two urgent hellos. Chosen: below the rate that a receiver takes for a flood.
 const PAUSE: Duration = Duration::from_millis(3);
 
-/// News is broadcast again after this time. Chosen: a refutation that was lost once still arrives in time.
+/// A triggered update is broadcast again after this time. Chosen: a refutation that was lost once still arrives in
+/// time.
 const REPEAT_AFTER: Duration = Duration::from_millis(25);
 
 /// The replies to a request also serve the hellos in this time after it, in nanoseconds. A speaker that starts is
@@ -36,12 +37,12 @@ pub(crate) enum Urgency {
     NewReceiver,
     /// A single broadcast is enough for a suspicion, because there are several witnesses.
     Suspicion,
-    News,
+    TriggeredUpdate,
     /// All speakers must reply.
     Request,
 }
 
-/// The values whose change is news.
+/// The values whose change triggers an update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Published {
     state: State,
@@ -79,8 +80,8 @@ pub(crate) struct Sender {
     config: Config,
     /// The sequence number of the last hello.
     pub(crate) sequence: u64,
-    /// The sequence number of the last news.
-    pub(crate) news_sequence: u64,
+    /// The sequence number of the last triggered update.
+    pub(crate) state_version: u64,
     /// The sequence number of the last request to all speakers.
     request_sequence: u64,
     published: Option<Published>,
@@ -99,7 +100,7 @@ impl Sender {
         Self {
             sequence: (now + config.boot_time).as_nanos(),
             config,
-            news_sequence: 0,
+            state_version: 0,
             request_sequence: 0,
             published: None,
             urgency: Urgency::None,
@@ -116,8 +117,8 @@ impl Sender {
         self.urgency = self.urgency.max(urgency);
     }
 
-    /// Makes the next hello news if these values have changed. `generation` is that of the own table.
-    pub(crate) fn find_news(
+    /// Makes the next hello a triggered update if these values have changed. `generation` is that of the own table.
+    pub(crate) fn trigger_update_if_changed(
         &mut self,
         now: Timestamp,
         state: State,
@@ -129,11 +130,11 @@ impl Sender {
         let health = health_level(health(now, link));
         let current = Published { state, generation, health, quality, interface: index, mac, ipv4, ipv6 };
         if self.published.replace(current) != Some(current) {
-            self.hurry(Urgency::News);
+            self.hurry(Urgency::TriggeredUpdate);
         }
     }
 
-    /// The state in the latest news.
+    /// The state in the latest triggered update.
     pub(crate) fn published_state(&self) -> Option<State> {
         self.published.map(|published| published.state)
     }
@@ -163,7 +164,7 @@ impl Sender {
 
     /// Chooses the receivers of the hello that is due, and plans the next one. Call [`Sender::hello`] afterward.
     ///
-    /// `period` is the time between two broadcasts without news.
+    /// `period` is the time between two broadcasts without a triggered update.
     pub(crate) fn take_due(&mut self, now: Timestamp, state: State, has_new_part: bool, period: Duration) -> Delivery {
         let urgency = std::mem::take(&mut self.urgency);
         let is_repeat = self.repeat_at.take_if(|at| *at <= now).is_some();
@@ -175,13 +176,13 @@ impl Sender {
         };
 
         self.paused_until = now + PAUSE;
-        if urgency >= Urgency::News {
-            self.news_sequence = self.next_sequence(now);
+        if urgency >= Urgency::TriggeredUpdate {
+            self.state_version = self.next_sequence(now);
             self.repeat_at = Some(now + REPEAT_AFTER);
         }
         if delivery.is_request {
-            // A request is also news, so its sequence number was set above.
-            self.request_sequence = self.news_sequence;
+            // A request is also a triggered update, so its sequence number was set above.
+            self.request_sequence = self.state_version;
         }
         if delivery.to_all {
             self.broadcast_at = now;
@@ -202,7 +203,7 @@ impl Sender {
             interface: link.index,
             incarnation: self.config.incarnation,
             sequence: self.sequence,
-            news: self.news_sequence,
+            state_version: self.state_version,
             state: content.state,
             is_request: content.is_request,
             is_broadcast: content.is_broadcast,

@@ -68,7 +68,7 @@ impl Timing {
     }
 }
 
-/// The time between two broadcasts of a speaker without news. Chosen: 100 nodes send 20 a second.
+/// The time between two broadcasts of a speaker without a triggered update. Chosen: 100 nodes send 20 a second.
 pub(crate) const BROADCAST_PERIOD: Duration = Duration::from_secs(5);
 
 /// The same for one speaker while a node is missing. Two owners last for this long after a partition.

@@ -117,7 +117,7 @@ fn falsify(hello: &mut Hello, vips: &[IpAddr], random: &mut Random) {
             }
             9 => hello.mac = MacAddr([6; 6]),
             10 => {
-                hello.news = random.one_of(&[0, u64::MAX]);
+                hello.state_version = random.one_of(&[0, u64::MAX]);
                 hello.is_request = true;
             }
             11 => {

@@ -44,7 +44,7 @@ impl Lan {
         self.run_due_steps();
     }
 
-    /// Asks all speakers for their claims, because this node may have missed news.
+    /// Asks all speakers for their claims, because this node may have missed a triggered update.
     pub fn request_claims(&mut self) {
         self.sender.hurry(Urgency::Request);
         self.hears_all_at = self.now + self.members.timing().listen();
@@ -86,9 +86,9 @@ impl Lan {
         }
         self.members.hear_own_observation(observation);
 
-        let must_refute = observation.kind.is_suspicion() && observation.sequence >= self.sender.news_sequence;
+        let must_refute = observation.kind.is_suspicion() && observation.sequence >= self.sender.state_version;
         if must_refute && self.state() != State::Starting {
-            self.sender.hurry(Urgency::News);
+            self.sender.hurry(Urgency::TriggeredUpdate);
         }
         if observation.kind == ObservationKind::Returned && !self.sender.has_requested_since(observation.sequence) {
             self.request_claims();
@@ -125,7 +125,7 @@ impl Lan {
     pub(super) fn send_hellos(&mut self) {
         let state = self.state();
         let quality = self.link_quality();
-        self.sender.find_news(self.now, state, self.owners.own.generation(), &self.link, quality);
+        self.sender.trigger_update_if_changed(self.now, state, self.owners.own.generation(), &self.link, quality);
         if self.now >= self.hello_due() {
             self.send_regular_hello(state);
         }

@@ -70,7 +70,7 @@ fn a_single_node_answers_without_fast_hellos() {
         lan.handle_timeout(now);
         hellos += sent(&mut lan).len();
     }
-    assert_eq!(hellos, 2 + 12, "the news of the start, and one broadcast in 5 s");
+    assert_eq!(hellos, 2 + 12, "the triggered update of the start, and one broadcast in 5 s");
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn hellos(node: &str, mac: MacAddr, keys: &Keys) -> Result<Vec<Vec<u8>>> {
             incarnation: u64::from(number),
             // Higher than the number of any process so far, so the hellos are not old.
             sequence: (now() + boot_time()).as_nanos() + u64::from(number),
-            news: 0,
+            state_version: 0,
             state: State::Ready,
             is_broadcast: true,
             link: Default::default(),
