@@ -18,7 +18,7 @@
 //! | `requests.rs` | when a single speaker gets a request or a reply |
 //! | `members.rs` | which other speakers are alive |
 //! | `sender.rs` | when a hello is due, whether it is a broadcast, and until when this node may answer |
-//! | `circle.rs` | which speakers get fast hellos |
+//! | `hash_ring.rs` | which speakers get fast hellos |
 //! | `member.rs` | which hellos of a speaker are new |
 //! | `liveness.rs` | when a speaker is suspected, and when it is dead |
 //! | `prober.rs` | when an ARP or NDP probe is sent, and which answers count |
@@ -40,11 +40,11 @@
 #![warn(missing_docs, clippy::missing_errors_doc)]
 
 mod answer_check;
-mod circle;
 mod claim_table;
 mod claimer;
 mod claims;
 mod conflicts;
+mod hash_ring;
 mod hello;
 mod io;
 mod keys;

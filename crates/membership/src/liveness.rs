@@ -64,7 +64,7 @@ pub(crate) struct Liveness {
     pub(crate) resumed_at: Duration,
     /// The last hello, or the last observation that another node hears the speaker.
     sign_of_life_at: Duration,
-    /// From this time on, this node watches the speaker wherever it is in the circle.
+    /// From this time on, this node watches the speaker wherever it is in the hash ring.
     pub(crate) overdue_at: Duration,
     /// True if the kernel of the node has answered since the last hello.
     pub(crate) has_kernel: bool,

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ironlb_model::{Health, LinkQuality, LostHellos, MacAddr, NodeName};
 
-use crate::circle::{AllMembers, Circle};
 use crate::claim_table::{MAX_CLAIMS, ReceivedTable};
 use crate::claims::{Claim, Epoch};
+use crate::hash_ring::{AllMembers, HashRing};
 use crate::hello::Hello;
 use crate::io::Expected;
 use crate::liveness::Confidence;
@@ -82,7 +82,7 @@ pub struct Members {
     /// The number of stored claims.
     claims: usize,
 
-    circle: Circle,
+    hash_ring: HashRing,
     next_choice_at: Duration,
     has_new_watcher: bool,
     /// The living speakers that some node suspects.
@@ -110,7 +110,7 @@ impl Members {
     }
 
     pub(crate) fn set_own_id(&mut self, id: MemberId) {
-        self.circle.own = id;
+        self.hash_ring.own = id;
     }
 
     /// Notes which other speakers should be on this LAN.
@@ -137,7 +137,7 @@ impl Members {
         let other_claims = self.claims.saturating_sub(member.table.len());
 
         let receiver = Receiver {
-            id: self.circle.own,
+            id: self.hash_ring.own,
             sequence: own_sequence,
             timing: self.timing,
             awake: self.awake,
@@ -156,26 +156,26 @@ impl Members {
         if before.had_lost_frames && hello.link == LinkQuality::Good {
             self.loses_frames_until = self.awake + LOSS_COUNTS_FOR;
         }
-        (heard, self.update_circle(id, hello, before))
+        (heard, self.update_hash_ring(id, hello, before))
     }
 
     /// Updates the watchers and the observations after a new hello. Returns a notice if the speaker came, returned or
     /// left.
-    fn update_circle(&mut self, id: MemberId, hello: &Hello, before: BeforeHello) -> Option<Notice> {
+    fn update_hash_ring(&mut self, id: MemberId, hello: &Hello, before: BeforeHello) -> Option<Notice> {
         let member = self.all.get(&id)?;
         if member.is_gone {
             if before.was_gone {
                 return None;
             }
-            self.circle.remove_watcher(id);
-            self.circle.add_change(member.observation(ObservationKind::Dead), self.awake);
+            self.hash_ring.remove_watcher(id);
+            self.hash_ring.add_change(member.observation(ObservationKind::Dead), self.awake);
             return Some(Notice::Left { node: hello.node.clone() });
         }
 
-        self.has_new_watcher |= self.circle.update_watcher(id, hello, self.awake + self.timing.tolerated_silence());
+        self.has_new_watcher |= self.hash_ring.update_watcher(id, hello, self.awake + self.timing.tolerated_silence());
         let has_new_state = hello.state_version != before.state_version;
         if has_new_state {
-            self.circle.add_change(member.observation(ObservationKind::Changed), self.awake);
+            self.hash_ring.add_change(member.observation(ObservationKind::Changed), self.awake);
         }
 
         // A speaker that has heard a suspicion about itself refutes it with a triggered update.
@@ -183,7 +183,7 @@ impl Members {
         let was_this_node_away = self.is_starting() || hello.is_reply();
         let was_sender_away = before.was_gone && !was_this_node_away;
         if has_missed_suspicion || was_sender_away {
-            self.circle.add_change(member.observation(ObservationKind::Returned), self.awake);
+            self.hash_ring.add_change(member.observation(ObservationKind::Returned), self.awake);
         }
 
         if before.was_gone {
@@ -218,7 +218,7 @@ impl Members {
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&Member) -> bool) -> bool {
         let before = self.all.len();
         self.all.retain(|_, member| is_kept(member));
-        self.circle.watched.retain(|id| self.all.contains_key(id));
+        self.hash_ring.watched.retain(|id| self.all.contains_key(id));
         self.count_claims();
         self.all.len() != before
     }
@@ -262,7 +262,7 @@ impl Members {
 
     /// Counts the silence of the watched speakers from now on.
     pub(crate) fn restart_silence(&mut self) {
-        for member in self.all.values_mut().filter(|member| self.circle.watched.contains(&member.id)) {
+        for member in self.all.values_mut().filter(|member| self.hash_ring.watched.contains(&member.id)) {
             member.liveness.start_watching(self.awake);
         }
     }
@@ -285,8 +285,8 @@ impl Members {
         let mut has_new_receiver = std::mem::take(&mut self.has_new_watcher);
         if has_new_suspicion || !gone.is_empty() || self.awake >= self.next_choice_at {
             self.next_choice_at = self.awake + BETWEEN_CHOICES;
-            self.circle.forget_expired(self.awake);
-            has_new_receiver |= self.circle.choose(&mut self.all, self.awake);
+            self.hash_ring.forget_expired(self.awake);
+            has_new_receiver |= self.hash_ring.choose(&mut self.all, self.awake);
         }
 
         let unreachable = self.watched().filter(|member| member.liveness.is_missed_only_here(self.awake));
@@ -305,7 +305,7 @@ impl Members {
     /// Returns true if this node suspects a further speaker.
     fn probe_watched(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
         let mut has_new_suspicion = false;
-        for id in &self.circle.watched {
+        for id in &self.hash_ring.watched {
             if let Some(member) = self.all.get_mut(id)
                 && member.probe(self.awake, gateways, prober)
             {
@@ -331,8 +331,8 @@ impl Members {
             if member.liveness.is_dead(self.awake, confidence) {
                 member.is_gone = true;
                 self.last_death_at = self.awake;
-                self.circle.remove_watcher(id);
-                self.circle.add_change(member.observation(ObservationKind::Dead), self.awake);
+                self.hash_ring.remove_watcher(id);
+                self.hash_ring.add_change(member.observation(ObservationKind::Dead), self.awake);
                 gone.push((id, Notice::Gone { node: member.node.clone(), silent: member.silent(self.awake) }));
             } else if member.liveness.witnesses() > 0 {
                 self.suspects.insert(id);
@@ -354,17 +354,17 @@ impl Members {
 /// What this speaker sends.
 impl Members {
     pub(crate) fn own_id(&self) -> MemberId {
-        self.circle.own
+        self.hash_ring.own
     }
 
     /// The receivers of fast hellos.
     pub(crate) fn fast_receivers(&self) -> BTreeSet<MacAddr> {
-        self.circle.fast_receivers(&self.all)
+        self.hash_ring.fast_receivers(&self.all)
     }
 
     /// The observations for a hello, the most important first.
     pub(crate) fn observations(&self) -> impl Iterator<Item = Observation> {
-        self.circle.observations(&self.all, self.awake)
+        self.hash_ring.observations(&self.all, self.awake)
     }
 
     /// The time between two broadcasts without a triggered update.
@@ -373,7 +373,7 @@ impl Members {
             // A switch port can drop the first frames after the carrier has come.
             return START / 5;
         }
-        if self.circle.is_first(&self.all) && self.is_searching() { SEARCH_PERIOD } else { BROADCAST_PERIOD }
+        if self.hash_ring.is_first(&self.all) && self.is_searching() { SEARCH_PERIOD } else { BROADCAST_PERIOD }
     }
 
     /// True if a speaker has been missing for less than ten minutes. It may be behind a partition.
@@ -545,7 +545,7 @@ impl Members {
 
     /// The speaker whose vips this node tests.
     pub(crate) fn tested(&self) -> Option<&Member> {
-        self.circle.previous(&self.all)
+        self.hash_ring.previous(&self.all)
     }
 
     pub(crate) fn get(&self, id: MemberId) -> Option<&Member> {
@@ -617,7 +617,7 @@ impl Members {
     }
 
     fn watched(&self) -> impl Iterator<Item = &Member> {
-        self.circle.watched.iter().filter_map(|id| self.all.get(id))
+        self.hash_ring.watched.iter().filter_map(|id| self.all.get(id))
     }
 
     fn expected_alive(&self) -> impl Iterator<Item = &Expected> {

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 /// The most observations in one hello. Chosen: all watched nodes fit, and at rest also ten changes.
 pub(crate) const MAX_OBSERVATIONS: usize = 14;
 
-/// One interface of one node. The order of the IDs is the order of the circle.
+/// One interface of one node. The order of the IDs is the order of the hash ring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct MemberId {
     /// A hash of the node's name. So the nodes of one rack, which have similar names, seldom watch each other.

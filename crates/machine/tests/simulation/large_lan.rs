@@ -73,11 +73,11 @@ fn a_hundred_nodes_are_quiet_and_survive_the_death_of_a_rack() {
     print_costs(&cluster, "a rack dies");
     judge(&mut cluster, 1800.0, FIRST_HELLO).unwrap();
 
-    // The worst rack has 20 nodes that follow each other in the circle.
+    // The worst rack has 20 nodes that follow each other in the hash ring.
     measure(&mut cluster);
-    let mut circle: Vec<u32> = cluster.all().filter(|node| cluster.is_running(*node)).collect();
-    circle.sort_by_key(|node| ironlb_membership::MemberId::new(&crate::site::node_name(*node), 0));
-    circle[..20].iter().for_each(|node| cluster.fault(Fault::Power(*node, false)));
+    let mut hash_ring: Vec<u32> = cluster.all().filter(|node| cluster.is_running(*node)).collect();
+    hash_ring.sort_by_key(|node| ironlb_membership::MemberId::new(&crate::site::node_name(*node), 0));
+    hash_ring[..20].iter().for_each(|node| cluster.fault(Fault::Power(*node, false)));
     cluster.run(6000);
     print_costs(&cluster, "20 die with their watchers");
     judge(&mut cluster, 5000.0, FIRST_HELLO).unwrap();

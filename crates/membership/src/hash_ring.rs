@@ -26,7 +26,7 @@ const CHANGE_LASTS: Duration = Duration::from_secs(2);
 pub(crate) type AllMembers = BTreeMap<MemberId, Member>;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Circle {
+pub(crate) struct HashRing {
     pub(crate) own: MemberId,
     pub(crate) watched: BTreeSet<MemberId>,
     /// The speakers that say that they watch this node, and until when they get its fast hellos.
@@ -35,7 +35,7 @@ pub(crate) struct Circle {
     changes: VecDeque<(Observation, Duration)>,
 }
 
-impl Circle {
+impl HashRing {
     /// The living speakers, beginning after this one.
     fn living<'m>(&self, all: &'m AllMembers) -> impl DoubleEndedIterator<Item = &'m Member> + use<'m> {
         all.range(self.own..).chain(all.range(..self.own)).map(|(_, member)| member).filter(|member| !member.is_gone)
