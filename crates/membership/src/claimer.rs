@@ -11,8 +11,8 @@ use crate::conflicts::Conflicts;
 use crate::io::Output;
 use crate::members::Members;
 use crate::notice::{ClaimCause, Notice};
+use crate::owner_polling::OwnerPolling;
 use crate::owners::Owners;
-use crate::polled::Polled;
 use crate::prober::{AT_ONCE, NEW_VIP_PROBED_AFTER, Prober, Purpose};
 use crate::timing::{BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, LAST_RESORT_AFTER};
 
@@ -31,7 +31,7 @@ pub(crate) struct Claimer {
     /// The most new vips that were free together, since none was.
     backlog: usize,
     /// The vips that would be free, but a node answers the probes for them.
-    polled: Polled,
+    polling: OwnerPolling,
     pub(crate) conflicts: Conflicts,
 }
 
@@ -56,7 +56,7 @@ impl Claimer {
 
     /// True if no vip is free or polled.
     pub(crate) fn is_idle(&self) -> bool {
-        self.free.is_empty() && self.polled.vips.is_empty()
+        self.free.is_empty() && self.polling.vips.is_empty()
     }
 
     /// Finds the free vips after a change of the election or of the owners.
@@ -71,11 +71,11 @@ impl Claimer {
         }
 
         // A polled vip has an owner that answers, so it is not free. Polling ends if this node cannot claim the vip.
-        self.polled.vips.retain(|vip, _| free.remove(vip).is_some());
+        self.polling.vips.retain(|vip, _| free.remove(vip).is_some());
         self.free = free;
         self.queue_new_vips(owners);
         prober.retain(Purpose::Claim, |vip| self.free.contains_key(vip));
-        prober.retain(Purpose::Poll, |vip| self.polled.vips.contains_key(vip));
+        prober.retain(Purpose::Poll, |vip| self.polling.vips.contains_key(vip));
     }
 
     /// Each node begins with the vips for which it ranks first, so that the nodes probe different ones.
@@ -98,14 +98,14 @@ impl Claimer {
     /// Leaves a vip to a node whose hellos do not arrive, for as long as that node answers.
     pub(crate) fn poll(&mut self, vip: IpAddr, owner: Option<MacAddr>, awake: Duration) {
         self.free.remove(&vip);
-        self.polled.vips.insert(vip, (awake, owner));
+        self.polling.vips.insert(vip, (awake, owner));
     }
 
     /// Hellos show the owners again. Each polled vip without a claim is free since its last answer.
     pub(crate) fn stop_polling(&mut self, prober: &mut Prober) {
         prober.retain(Purpose::Poll, |_| false);
-        let polled = std::mem::take(&mut self.polled);
-        for (vip, (answered_at, _)) in polled.vips {
+        let polling = std::mem::take(&mut self.polling);
+        for (vip, (answered_at, _)) in polling.vips {
             self.free.insert(vip, answered_at);
         }
     }
@@ -122,7 +122,7 @@ impl Claimer {
         let due = self.due_vips(members, owners);
 
         // The candidates probe these vips again, in their order.
-        for vip in self.polled.find_free(prober) {
+        for vip in self.polling.find_free(prober) {
             self.free.insert(vip, members.awake());
         }
 

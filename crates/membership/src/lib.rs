@@ -11,7 +11,7 @@
 //! |---|---|
 //! | `claimer.rs` | when this node claims a free vip |
 //! | `conflicts.rs` | when a host outside the cluster has given up a new vip |
-//! | `polled.rs` | on a LAN without hellos, whether the owner of a vip still answers |
+//! | `owner_polling.rs` | on a LAN without hellos, whether the owner of a vip still answers |
 //! | `answer_check.rs` | whether exactly one host answers for each vip of another node |
 //! | `own_link.rs` | whether the link of this node loses frames |
 //! | `owners.rs` | which node owns each vip, and when this node yields |
@@ -55,8 +55,8 @@ mod members;
 mod notice;
 mod observation;
 mod own_link;
+mod owner_polling;
 mod owners;
-mod polled;
 mod prober;
 mod requests;
 mod sender;

@@ -13,7 +13,7 @@ use crate::prober::{BETWEEN_ROUNDS, Prober, Purpose};
 type Owner = Option<MacAddr>;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Polled {
+pub(crate) struct OwnerPolling {
     /// The last answer for each vip.
     pub(crate) vips: BTreeMap<IpAddr, (Duration, Owner)>,
     /// The vip that is probed now.
@@ -26,7 +26,7 @@ pub(crate) struct Polled {
     silent: Option<(Owner, Duration)>,
 }
 
-impl Polled {
+impl OwnerPolling {
     /// Continues the probes. Returns the vips for which no node answers. They are not polled any longer.
     pub(crate) fn find_free(&mut self, prober: &mut Prober) -> Vec<IpAddr> {
         let mut free = Vec::new();
@@ -105,11 +105,11 @@ mod tests {
     /// Polls these vips for two minutes. Returns when each vip was found free, in milliseconds.
     fn run(vips: u16, is_silent: impl Fn(u16) -> bool, hears_hosts: bool) -> Vec<u64> {
         let all = (0..vips).map(|n| (vip(n), (Duration::ZERO, Some(owner(n)))));
-        let mut polled = Polled { vips: all.collect(), ..Polled::default() };
+        let mut polling = OwnerPolling { vips: all.collect(), ..OwnerPolling::default() };
         let (mut prober, mut times, mut probes) = (Prober::default(), Vec::new(), 0);
         for millis in (0..120_000).step_by(25) {
             prober.set_time(Duration::from_millis(millis));
-            for free in polled.find_free(&mut prober) {
+            for free in polling.find_free(&mut prober) {
                 assert!((0..vips).any(|n| vip(n) == free && is_silent(n)), "a node answers for {free}");
                 times.push(millis);
             }
