@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 
-use crate::claims::{Claim, Epoch};
-use crate::hello::{Part, claim_length};
+use crate::wire::claims::{Claim, Epoch};
+use crate::wire::hello::{Part, claim_length};
 
 /// More parts than this are ignored. Chosen: 16,000 IPv6 vips of one node.
 const MAX_PARTS: u16 = 500;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ironlb_model::{Candidacy, Carrier, MacAddr, NodeName, Timestamp};
 
-use crate::hello::Hello;
 use crate::notice::Notice;
 use crate::timing::Timing;
+use crate::wire::hello::Hello;
 
 /// The fixed facts about this speaker.
 #[derive(Debug, Clone, PartialEq, Eq)]

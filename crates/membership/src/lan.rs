@@ -8,20 +8,20 @@ use std::time::Duration;
 
 use ironlb_model::{Candidacy, LinkQuality, MacAddr, NodeName, Timestamp, compare_preference};
 
-use crate::answer_check::{AnswerCheck, SHORTEST_WAIT};
-use crate::claimer::Claimer;
-use crate::claims::{Claim, Epoch};
-use crate::hello::State;
+use crate::failure_detector::members::Members;
+use crate::failure_detector::own_link::OwnLink;
 use crate::io::{Config, Election, Expected, Link, Output};
-use crate::members::Members;
 use crate::notice::Notice;
-use crate::observation::MemberId;
-use crate::own_link::OwnLink;
-use crate::owners::Owners;
+use crate::ownership::answer_check::{AnswerCheck, SHORTEST_WAIT};
+use crate::ownership::claimer::Claimer;
+use crate::ownership::owners::Owners;
 use crate::prober::{Prober, Purpose};
 use crate::requests::Requests;
 use crate::sender::Sender;
 use crate::timing::{LEAVE_WITHIN, LONGEST_DELAY, TICK};
+use crate::wire::claims::{Claim, Epoch};
+use crate::wire::hello::State;
+use crate::wire::observation::MemberId;
 
 /// One interface of a node, and the LAN behind it.
 ///

@@ -9,18 +9,18 @@
 //!
 //! | file | decides |
 //! |---|---|
-//! | `claimer.rs` | when this node claims a free vip |
-//! | `conflicts.rs` | when a host outside the cluster has given up a new vip |
-//! | `owner_polling.rs` | on a LAN without hellos, whether the owner of a vip still answers |
-//! | `answer_check.rs` | whether exactly one host answers for each vip of another node |
-//! | `own_link.rs` | whether the link of this node loses frames |
-//! | `owners.rs` | which node owns each vip, and when this node yields |
+//! | `ownership/claimer.rs` | when this node claims a free vip |
+//! | `ownership/conflicts.rs` | when a host outside the cluster has given up a new vip |
+//! | `ownership/owner_polling.rs` | on a LAN without hellos, whether the owner of a vip still answers |
+//! | `ownership/answer_check.rs` | whether exactly one host answers for each vip of another node |
+//! | `failure_detector/own_link.rs` | whether the link of this node loses frames |
+//! | `ownership/owners.rs` | which node owns each vip, and when this node yields |
 //! | `requests.rs` | when a single speaker gets a request or a reply |
-//! | `members.rs` | which other speakers are alive |
+//! | `failure_detector/members.rs` | which other speakers are alive |
 //! | `sender.rs` | when a hello is due, whether it is a broadcast, and until when this node may answer |
-//! | `hash_ring.rs` | which speakers get fast hellos |
-//! | `member.rs` | which hellos of a speaker are new |
-//! | `liveness.rs` | when a speaker is suspected, and when it is dead |
+//! | `failure_detector/hash_ring.rs` | which speakers get fast hellos |
+//! | `failure_detector/member.rs` | which hellos of a speaker are new |
+//! | `failure_detector/liveness.rs` | when a speaker is suspected, and when it is dead |
 //! | `prober.rs` | when an ARP or NDP probe is sent, and which answers count |
 //!
 //! Invariants:
@@ -39,36 +39,25 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::missing_errors_doc)]
 
-mod answer_check;
 mod claim_table;
-mod claimer;
-mod claims;
-mod conflicts;
-mod hash_ring;
-mod hello;
+mod failure_detector;
 mod io;
-mod keys;
 mod lan;
-mod liveness;
-mod member;
-mod members;
 mod notice;
-mod observation;
-mod own_link;
-mod owner_polling;
-mod owners;
+mod ownership;
 mod prober;
 mod requests;
 mod sender;
 mod timing;
+mod wire;
 
-pub use claims::{Claim, Epoch, wins};
-pub use hello::{Hello, Part, State};
+pub use failure_detector::members::Members;
 pub use io::{Config, Election, Expected, Link, Output, Probes};
-pub use keys::Keys;
 pub use lan::Lan;
-pub use members::Members;
 pub use notice::{ClaimCause, Notice};
-pub use observation::{MemberId, Observation, ObservationKind};
-pub use owners::Owners;
+pub use ownership::owners::Owners;
 pub use timing::Timing;
+pub use wire::claims::{Claim, Epoch, wins};
+pub use wire::hello::{Hello, Part, State};
+pub use wire::keys::Keys;
+pub use wire::observation::{MemberId, Observation, ObservationKind};

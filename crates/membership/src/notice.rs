@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ironlb_model::{NodeName, Timestamp};
 
-use crate::claims::Epoch;
+use crate::wire::claims::Epoch;
 
 /// Why this node took a vip.
 #[derive(Debug, Clone, PartialEq, Eq)]

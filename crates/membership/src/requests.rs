@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use crate::observation::{MemberId, Observation, ObservationKind};
 use crate::timing::OVERDUE;
+use crate::wire::observation::{MemberId, Observation, ObservationKind};
 
 /// The wait before the first request, and between the first ones. Chosen: a hello on its way has arrived by then.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(50);

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use ironlb_model::{Health, LinkQuality, MacAddr, SplitMix64, Timestamp};
 
-use crate::hello::{HealthLevel, Hello, Part, State, health_level};
 use crate::io::{Config, Link};
-use crate::observation::Observation;
+use crate::wire::hello::{HealthLevel, Hello, Part, State, health_level};
+use crate::wire::observation::Observation;
 
 /// The shortest time between two urgent hellos. Chosen: below the rate that a receiver takes for a flood.
 const PAUSE: Duration = Duration::from_millis(3);

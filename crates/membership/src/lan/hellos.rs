@@ -3,12 +3,12 @@
 use ironlb_model::{LinkQuality, MacAddr, Timestamp};
 
 use super::Lan;
-use crate::hello::{Hello, State};
+use crate::failure_detector::member::Heard;
 use crate::io::Output;
-use crate::member::Heard;
-use crate::observation::{MAX_OBSERVATIONS, MemberId, Observation, ObservationKind};
 use crate::requests::{Need, Unicast};
 use crate::sender::{Content, Urgency};
+use crate::wire::hello::{Hello, State};
+use crate::wire::observation::{MAX_OBSERVATIONS, MemberId, Observation, ObservationKind};
 
 impl Lan {
     /// Takes a hello. The caller has checked its HMAC.

@@ -1,8 +1,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::hello::Hello;
 use crate::timing::Timing;
+use crate::wire::hello::Hello;
 
 fn at(millis: u64) -> Timestamp {
     Timestamp::from_millis(millis)

@@ -7,11 +7,11 @@ use std::time::Duration;
 use ironlb_model::{Health, LinkQuality, MacAddr, NodeName};
 
 use crate::claim_table::ReceivedTable;
-use crate::hello::{Hello, State, health_level};
-use crate::liveness::Liveness;
-use crate::observation::{MemberId, Observation, ObservationKind};
+use crate::failure_detector::liveness::Liveness;
 use crate::prober::{KernelTarget, Prober};
 use crate::timing::{FIRST_PARTS_WITHIN, OVERDUE, PARTS_WITHIN, Timing};
+use crate::wire::hello::{Hello, State, health_level};
+use crate::wire::observation::{MemberId, Observation, ObservationKind};
 
 /// The limits of the pause after a request because of an old hello. It doubles while no reply comes. Chosen: a replay
 /// causes few frames, and a false sequence number has no effect after 30 s.
@@ -249,7 +249,7 @@ impl Member {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hello::Part;
+    use crate::wire::hello::Part;
 
     /// The sequence numbers of the receiver are its milliseconds.
     fn at(millis: u64) -> Receiver {

@@ -7,17 +7,17 @@ use std::time::Duration;
 use ironlb_model::{Health, LinkQuality, LostHellos, MacAddr, NodeName};
 
 use crate::claim_table::{MAX_CLAIMS, ReceivedTable};
-use crate::claims::{Claim, Epoch};
-use crate::hash_ring::{AllMembers, HashRing};
-use crate::hello::Hello;
+use crate::failure_detector::hash_ring::{AllMembers, HashRing};
+use crate::failure_detector::liveness::Confidence;
+use crate::failure_detector::member::{Heard, Member, Receiver};
 use crate::io::Expected;
-use crate::liveness::Confidence;
-use crate::member::{Heard, Member, Receiver};
 use crate::notice::{ClaimCause, Notice};
-use crate::observation::{MemberId, Observation, ObservationKind};
 use crate::prober::{KernelTarget, Prober};
 use crate::sender::Urgency;
 use crate::timing::{BROADCAST_PERIOD, DEAF, SEARCH_PERIOD, SEARCH_TIME, START, Timing};
+use crate::wire::claims::{Claim, Epoch};
+use crate::wire::hello::Hello;
+use crate::wire::observation::{MemberId, Observation, ObservationKind};
 
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.
 const MAX_MEMBERS: usize = 2_000;
@@ -633,7 +633,7 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hello::Part;
+    use crate::wire::hello::Part;
 
     fn hear(members: &mut Members, node: &str, interface: u32, part: Part) {
         let sequence = u64::from(part.generation) + u64::from(part.index);

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use ironlb_model::MacAddr;
 
-use crate::hello::Hello;
-use crate::member::Member;
-use crate::observation::{MAX_OBSERVATIONS, MemberId, Observation};
+use crate::failure_detector::member::Member;
+use crate::wire::hello::Hello;
+use crate::wire::observation::{MAX_OBSERVATIONS, MemberId, Observation};
 
 /// The healthy speakers that a node watches in each direction. Chosen: two witnesses remain if two watchers fail.
 const NEIGHBORS: usize = 2;

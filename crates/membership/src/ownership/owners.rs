@@ -7,12 +7,12 @@ use std::time::Duration;
 use ironlb_model::NodeName;
 
 use crate::claim_table::{Epochs, OwnTable};
-use crate::claims::{Claim, Epoch, wins};
-use crate::hello::room_for_claims;
+use crate::failure_detector::members::Members;
 use crate::io::Output;
-use crate::members::Members;
 use crate::notice::{ClaimCause, Notice};
 use crate::timing::START;
+use crate::wire::claims::{Claim, Epoch, wins};
+use crate::wire::hello::room_for_claims;
 
 /// The claims of all nodes on a LAN.
 #[derive(Debug, Clone, Default)]

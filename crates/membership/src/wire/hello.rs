@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use ironlb_model::{Carrier, Health, LinkQuality, MacAddr, NodeName};
 
-use crate::claims::{Claim, Epoch};
-use crate::keys::TRAILER;
-use crate::observation::{MAX_OBSERVATIONS, MemberId, Observation, ObservationKind};
+use crate::wire::claims::{Claim, Epoch};
+use crate::wire::keys::TRAILER;
+use crate::wire::observation::{MAX_OBSERVATIONS, MemberId, Observation, ObservationKind};
 
 /// The first bytes of every hello. The last one is the format. It changes only if older speakers must ignore the hello.
 const MAGIC: [u8; 4] = *b"ilb\x04";

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::observation::{MemberId, ObservationKind};
 use crate::prober::{KernelProbes, KernelTarget, Prober};
 use crate::timing::{OVERDUE, Timing};
+use crate::wire::observation::{MemberId, ObservationKind};
 
 /// The time in which a speaker can refute a suspicion. Chosen: the rest of the third interval after the probes.
 const REFUTATION_TIME: Duration = Duration::from_millis(40);

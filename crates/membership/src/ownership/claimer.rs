@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use ironlb_model::{Candidacy, MacAddr, NodeName, Timestamp};
 
-use crate::claims::Claim;
-use crate::conflicts::Conflicts;
+use crate::failure_detector::members::Members;
 use crate::io::Output;
-use crate::members::Members;
 use crate::notice::{ClaimCause, Notice};
-use crate::owner_polling::OwnerPolling;
-use crate::owners::Owners;
+use crate::ownership::conflicts::Conflicts;
+use crate::ownership::owner_polling::OwnerPolling;
+use crate::ownership::owners::Owners;
 use crate::prober::{AT_ONCE, NEW_VIP_PROBED_AFTER, Prober, Purpose};
 use crate::timing::{BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, LAST_RESORT_AFTER};
+use crate::wire::claims::Claim;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Claimer {

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use ironlb_model::{LinkQuality, MacAddr};
 
-use crate::members::Members;
-use crate::observation::MemberId;
+use crate::failure_detector::members::Members;
 use crate::prober::Prober;
+use crate::wire::observation::MemberId;
 
 /// A test starts if hellos to or from two nodes were late within this time. One bad link of another node starts none.
 const LATE_WITHIN: Duration = Duration::from_secs(20);

@@ -1,0 +1,7 @@
+//! Which other speakers are alive, and whether the link of this node works.
+
+pub(crate) mod hash_ring;
+pub(crate) mod liveness;
+pub(crate) mod member;
+pub(crate) mod members;
+pub(crate) mod own_link;
