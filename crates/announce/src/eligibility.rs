@@ -2,7 +2,7 @@
 //!
 //! Layer 2 and BGP use these rules. [`Judge::judge`] first checks the conditions that are the same on all nodes. Then
 //! it applies each [`Rule`] to all nodes at once, because a speaker has only some milliseconds for 10,000 vips on 100
-//! nodes. The rules that need only objects are in `crates/model/src/eligibility.rs`.
+//! nodes. The rules that need only objects are in `crates/model/src/election/eligibility.rs`.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;

@@ -1,4 +1,5 @@
-//! What keeps a node from announcing, as far as its objects show it. The rules are in `crates/model/src/eligibility.rs`.
+//! What keeps a node from announcing, as far as its objects show it. The rules are in
+//! `crates/model/src/election/eligibility.rs`.
 
 use std::collections::BTreeMap;
 use std::fmt;

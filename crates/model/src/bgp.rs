@@ -1,5 +1,9 @@
 //! The objects that configure BGP, with their statuses.
 
+pub(crate) mod peering;
+pub(crate) mod policy;
+pub(crate) mod route;
+
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 

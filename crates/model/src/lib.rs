@@ -19,8 +19,7 @@
 mod address;
 mod bgp;
 mod eip;
-mod eligibility;
-mod endpoints;
+mod election;
 mod event;
 mod hash;
 mod hello_key;
@@ -30,36 +29,38 @@ mod labels;
 mod mac;
 mod names;
 mod node;
-mod node_set;
 mod other_load_balancer;
-mod owner;
 mod patch;
-mod peering;
-mod policy;
 mod pools;
 mod reason;
-mod record;
-mod reducer;
-mod rendezvous;
-mod request;
-mod route;
 mod rules;
 mod selector;
 mod service;
-mod service_map;
 mod settings;
 mod snapshot;
 mod speaker;
 mod summary;
 mod time;
-mod topology;
 pub mod well_known;
 
 pub use address::{AddressRange, IpFamily, Pool, PoolSize, Prefix, is_subnet, predecessor, successor};
+pub use bgp::peering::{
+    Advertisement, AsPathSettings, Asn, BGP_PORT, BfdSettings, DefaultGateway, Distance, FamilySettings,
+    GracefulRestart, LocalBgpConfig, Neighbor, Password, PeerAs, Peering, PrivateAs, RouteSettings, RouterIdentity,
+    SessionTimers,
+};
+pub use bgp::policy::{
+    Chain, Comparison, Disposition, MatchOption, Pattern, Policy, PrefixRange, RouteAction, RouteCondition, SetOption,
+    Statement,
+};
+pub use bgp::route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
 pub use bgp::{BgpConf, BgpPeer, ConfNodes, NodeSession, PeerNodes, SessionError};
 pub use eip::{Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing};
-pub use eligibility::{Choices, ExcludeLabel, Holders, NodeRank, Preference, Served};
-pub use endpoints::{Endpoint, Endpoints, PodAddress, PodKey, SliceTargets};
+pub use election::eligibility::{Choices, ExcludeLabel, Holders, NodeRank, Preference, Served};
+pub use election::node_set::{NodeIndex, NodeSet};
+pub use election::owner::{Candidacy, Carrier, Health, LinkQuality, LostHellos};
+pub use election::rendezvous::{NodeKey, VipKey, compare_preference};
+pub use election::topology::{is_link_local, is_same_lan, subnets};
 pub use event::{Event, EventType};
 pub use hash::{SplitMix64, fnv, seeded_fnv};
 pub use hello_key::HelloKey;
@@ -69,39 +70,27 @@ pub use labels::Labels;
 pub use mac::MacAddr;
 pub use names::{EipName, InterfaceName, NamespaceName, NodeName, ServiceId};
 pub use node::{DrainCause, Namespace, Node};
-pub use node_set::{NodeIndex, NodeSet};
 pub use other_load_balancer::{OtherLoadBalancer, Product};
-pub use owner::{Candidacy, Carrier, Health, LinkQuality, LostHellos};
 pub use patch::{
     Change, ConditionWrite, EipPatch, EipStatusText, ObjectPatch, ServicePatch, ShownNodes, TimedCondition,
     WriteOutcome,
 };
-pub use peering::{
-    Advertisement, AsPathSettings, Asn, BGP_PORT, BfdSettings, DefaultGateway, Distance, FamilySettings,
-    GracefulRestart, LocalBgpConfig, Neighbor, Password, PeerAs, Peering, PrivateAs, RouteSettings, RouterIdentity,
-    SessionTimers,
-};
-pub use policy::{
-    Chain, Comparison, Disposition, MatchOption, Pattern, Policy, PrefixRange, RouteAction, RouteCondition, SetOption,
-    Statement,
-};
 pub use pools::{EipIndex, Overlap, Pools};
 pub use reason::{Reason, Severity};
-pub use record::{Allocated, Record};
-pub use reducer::Reducer;
-pub use rendezvous::{NodeKey, VipKey, compare_preference};
-pub use request::{Request, RequestDetails, RequestSource};
-pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
 pub use rules::{
     FailoverPort, Hop, NeighborEntry, Outage, PROBE_PORT, PathProbe, PodFailover, ProbeTag, Rejected, Replies,
     ReturnPath, RoutingNumbers, Rules,
 };
 pub use selector::{Operator, Requirement, Selector};
+pub use service::endpoints::{Endpoint, Endpoints, PodAddress, PodKey, SliceTargets};
+pub use service::record::{Allocated, Record};
+pub use service::reducer::Reducer;
+pub use service::request::{Request, RequestDetails, RequestSource};
+pub use service::service_map::{EndpointsMap, Replaced, ServiceMap};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, PortName, Service, ShortVec, TrafficPolicy,
     Transport,
 };
-pub use service_map::{EndpointsMap, Replaced, ServiceMap};
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::{SharedMap, Snapshot};
 pub use speaker::{
@@ -110,5 +99,4 @@ pub use speaker::{
 };
 pub use summary::{BgpSummary, Reported, SpeakerSummary};
 pub use time::{ResourceVersion, Timestamp, WallTime};
-pub use topology::{is_link_local, is_same_lan, subnets};
 pub use well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};

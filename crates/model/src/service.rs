@@ -1,5 +1,11 @@
 //! A Service and its conditions.
 
+pub(crate) mod endpoints;
+pub(crate) mod record;
+pub(crate) mod reducer;
+pub(crate) mod request;
+pub(crate) mod service_map;
+
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -259,8 +265,8 @@ impl Service {
     /// The addresses that speakers announce: those from ironlb or OpenELB. Another load balancer announces its own.
     pub fn vips(&self, settings: &Settings) -> impl Iterator<Item = IpAddr> + '_ {
         let is_served = !self.deleting && settings.serves(self);
-        // Without a record, a user or a GitOps tool may have changed the annotation. An announced address stays announced
-        // until the controller has corrected the annotation.
+        // Without a record, a user or a GitOps tool may have changed the annotation. An announced address stays
+        // announced until the controller has corrected the annotation.
         let has_record = self.addresses().any(|address| self.was_allocated(address));
         self.addresses()
             .filter(move |vip| is_served && if has_record { self.was_allocated(*vip) } else { self.is_assigned() })
@@ -364,7 +370,8 @@ impl Service {
         (self.assigned_at, self.created, &self.id).cmp(&(other.assigned_at, other.created, &other.id))
     }
 
-    /// True if the Service is no LoadBalancer, has only its cluster IPs, and has nothing that the controller must remove.
+    /// True if the Service is no LoadBalancer, has only its cluster IPs, and has nothing that the controller must
+    /// remove.
     #[must_use]
     pub fn is_internal(&self) -> bool {
         let has_traces = self.record != Record::default()

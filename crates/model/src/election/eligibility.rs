@@ -13,8 +13,8 @@ pub type Served<'a> = (&'a Service, Option<&'a Endpoints>);
 
 /// The Services that have one vip.
 ///
-/// Services with `Local` may have their pods on different nodes. Then the vip belongs on a node that serves all of them,
-/// or else the Services that have held it longest. A later Service never holds an older one on a bad node.
+/// Services with `Local` may have their pods on different nodes. Then the vip belongs on a node that serves all of
+/// them, or else the Services that have held it longest. A later Service never holds an older one on a bad node.
 #[derive(Debug)]
 pub struct Holders<'a> {
     family: IpFamily,
@@ -28,8 +28,8 @@ pub struct Holders<'a> {
 }
 
 impl<'a> Holders<'a> {
-    /// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the same
-    /// time, and users change ports. Then the Service that got the address first is served.
+    /// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the
+    /// same time, and users change ports. Then the Service that got the address first is served.
     #[must_use]
     pub fn new(family: IpFamily, mut served: Vec<Served<'a>>) -> Self {
         let is_served_without_endpoints = served.iter().all(|(service, endpoints)| {
@@ -239,7 +239,8 @@ impl NodeRank {
         self.drain.is_none() && self.preference != Preference::Disconnected
     }
 
-    /// True if the node leaves its routes to `other`: that node works, and this one is drained or has a worse preference.
+    /// True if the node leaves its routes to `other`: that node works, and this one is drained or has a worse
+    /// preference.
     #[must_use]
     pub fn gives_way_to(self, other: Self) -> bool {
         other.is_working() && (self.drain.is_some() || other.preference < self.preference)
