@@ -27,8 +27,8 @@ REPO = pathlib.Path(__file__).resolve().parent.parent
 FORBIDDEN_CALLS = REPO / "scripts" / "pure-clippy.toml"
 
 PURE = {
-    "model", "ipam", "announce", "rules", "diagnose", "publish", "membership", "machine", "layer2-proto", "bgp-proto", "bfd-proto",
-    "api", "translate", "migrate",
+    "model", "ipam", "announce", "rules", "diagnose", "publish", "membership", "speaker-core", "layer2-proto",
+    "bgp-proto", "bfd-proto", "api", "translate", "migrate",
 }
 
 # crate -> our crates that it may use (normal and build dependencies).
@@ -42,7 +42,7 @@ ARROWS = {
     "diagnose": {"ipam", "model"},
     "publish": {"diagnose", "ipam", "model"},
     "membership": {"model"},
-    "machine": {"announce", "rules", "membership", "model"},
+    "speaker-core": {"announce", "rules", "membership", "model"},
     "layer2-proto": {"model"},
     "bgp-proto": {"model"},
     "bfd-proto": {"model"},
@@ -58,8 +58,8 @@ ARROWS = {
     # loops: observe, decide, act
     "controller": {"host", "k8s", "translate", "ipam", "diagnose", "publish", "model", "api", "telemetry"},
     "speaker": {
-        "host", "k8s", "translate", "announce", "membership", "machine", "layer2", "layer2-proto", "bgp", "bgp-proto", "bfd-proto",
-        "rules", "nftables", "model", "api", "telemetry",
+        "host", "k8s", "translate", "announce", "membership", "speaker-core", "layer2", "layer2-proto", "bgp", "bgp-proto",
+        "bfd-proto", "rules", "nftables", "model", "api", "telemetry",
     },
     # the binary
     "cli": {
@@ -138,7 +138,7 @@ def arrow_faults(packages):
 def linked_faults(root, crates):
     for crate in sorted(crates & PURE):
         # On ARM, `sha2` asks libc which instructions the CPU has (`cpufeatures`). The result of a hash does not depend on that.
-        known = ["--prune", "cpufeatures"] if root == REPO and crate in {"membership", "machine"} else []
+        known = ["--prune", "cpufeatures"] if root == REPO and crate in {"membership", "speaker-core"} else []
         tree = cargo(root, "tree", "--package", f"ironlb-{crate}", "--edges", "normal,no-proc-macro", *known,
                      "--prefix", "none", "--format", "{p}", "--no-dedupe")
         names = {line.split()[0] for line in tree.splitlines() if line.strip()}

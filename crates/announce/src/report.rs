@@ -39,7 +39,7 @@ pub(crate) fn report(
         bgp: bgp_report(bgp, view, advertised),
         withheld_count: u64::try_from(withheld.len()).unwrap_or(u64::MAX),
         withheld: fit_into_report(withheld, vips).into_iter().map(withheld_entry).collect(),
-        // Crate `machine` adds what the node does on its LANs.
+        // Crate `speaker-core` adds what the node does on its LANs.
         ..SpeakerReport::default()
     }
 }

@@ -2,8 +2,8 @@
 //! the API server.
 //!
 //! [`Lan`] is the protocol on one LAN. [`Hello`] is its message, and [`Keys`] authenticates it. Crate `announce`
-//! decides which node should own a vip, and this crate decides when the node may answer. Crate `machine` connects the
-//! two.
+//! decides which node should own a vip, and this crate decides when the node may answer. Crate `speaker-core` connects
+//! the two.
 //!
 //! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table.
 //!

@@ -1,8 +1,8 @@
 //! The speaker announces vips from its node, by ARP, Neighbor Discovery and BGP.
 //!
-//! It is IO around a pure state machine, [`ironlb_machine::Speaker`]. `machine_loop.rs` runs the machine in a thread of
-//! its own, with the sockets of Layer 2. `worker.rs` does the slow work in another thread: snapshots, netlink, the
-//! routes of BGP sessions, and all writes. `rules.rs` loads the nftables rules in a third thread.
+//! It is IO around a pure state machine, [`ironlb_speaker_core::Speaker`]. `machine_loop.rs` runs the machine in a
+//! thread of its own, with the sockets of Layer 2. `worker.rs` does the slow work in another thread: snapshots,
+//! netlink, the routes of BGP sessions, and all writes. `rules.rs` loads the nftables rules in a third thread.
 //!
 //! Files on the node outlive the process (`state_directory.rs`): the last snapshot, for a restart while the API server
 //! does not answer, the claims of the last speaker, and the lock between two speakers of one node during an upgrade

@@ -3,7 +3,7 @@
 //! The speaker that has the lock announces. The lock is on a file in the state directory. The kernel releases the lock
 //! of a dead process. The speaker with the lock listens on a socket beside the file. A new speaker that is ready
 //! connects to the socket. The old speaker ends its BGP sessions so that routers keep the routes. Then it stops
-//! answering in Layer 2, releases the lock, and sends its claims. Crate `machine` decides when.
+//! answering in Layer 2, releases the lock, and sends its claims. Crate `speaker-core` decides when.
 //!
 //! `docs/design/upgrade.md` describes all steps.
 
@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::time::Duration;
 
-use ironlb_machine::HandOver;
+use ironlb_speaker_core::HandOver;
 use ironlb_telemetry::fields;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};

@@ -7,13 +7,13 @@ use ironlb_api::{
     SummaryInterface, SummarySession, SummaryStatus, UnusableGateway, VipConflict, WithheldVip, compact,
 };
 use ironlb_k8s::poll::hello_key::NoKey;
-use ironlb_machine::{MissingHellos, Report, Staleness};
 use ironlb_model::well_known::condition::READY;
 use ironlb_model::{
     BgpSummary, Carrier, EipName, InterfaceName, LanReport, NodeName, Outage, Reason, ReportedConflict, SpeakerReport,
     SpeakerSummary, WallTime,
 };
 use ironlb_rules::MissingRules;
+use ironlb_speaker_core::{MissingHellos, Report, Staleness};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::bgp::BgpFacts;

@@ -1,4 +1,4 @@
-//! Which vips a booting node advertises. The simulation of crate `machine` has the times.
+//! Which vips a booting node advertises. The simulation of crate `speaker-core` has the times.
 
 use super::*;
 use crate::Boot;

@@ -6,12 +6,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_machine::LocalFacts;
 use ironlb_model::{FailoverPort, Hop, IpFamily, MacAddr, PathProbe, ProbeTag, RoutingNumbers, Rules, Timestamp};
 use ironlb_rules::{
     Accepted, ConnectionDraining, Facts, Frame, Input, Output, ProxyMode, ProxySettings, RuleSettings, RulesMachine,
     Sockets,
 };
+use ironlb_speaker_core::LocalFacts;
 
 use super::frames::{address, interface_name, lan_at};
 use super::{Bug, CLUSTER, Cluster, Event, FRONT, Lan, Message, Pid, Process};

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, MAX_OWNED, Objects, Snapshot};
-use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
 use ironlb_model::{InterfaceName, MacAddr, Reducer, Timestamp, TrafficPolicy};
+use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output};
 
 use crate::cluster::{key, with_first_key};
 use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
@@ -19,7 +19,7 @@ const OTHER_HOST: MacAddr = MacAddr([0x66; 6]);
 /// A state machine, and its last outputs.
 #[derive(Clone)]
 struct Speaker {
-    machine: ironlb_machine::Speaker,
+    machine: ironlb_speaker_core::Speaker,
     answers: BTreeSet<IpAddr>,
     decision: Option<Box<Decision>>,
     has_exited: bool,
@@ -30,7 +30,7 @@ impl Speaker {
     fn new(node: u32, timing: Timing, label: ExcludeLabel, claims: &str, now: Timestamp) -> Self {
         let config =
             Config { node: node_name(node), incarnation: 1 + u64::from(node), boot_time: Duration::ZERO, timing };
-        let mut machine = ironlb_machine::Speaker::new(config, label, Some(Boot::new(Duration::ZERO)), now);
+        let mut machine = ironlb_speaker_core::Speaker::new(config, label, Some(Boot::new(Duration::ZERO)), now);
         machine.handle_input(now, Input::Interfaces(Arc::new(interfaces(node))));
         machine.handle_input(now, Input::Adopt { claims: &HandOver::parse(claims), is_handed_over: true });
         Self { machine, answers: BTreeSet::new(), decision: None, has_exited: false }

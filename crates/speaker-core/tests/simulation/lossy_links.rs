@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ironlb_machine::MissingHellos;
 use ironlb_model::{Selector, TrafficPolicy};
+use ironlb_speaker_core::MissingHellos;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::traffic::{ARP_LIMIT, Kind};

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::Established;
-use ironlb_machine::Input;
 use ironlb_model::{IpFamily, Timestamp};
+use ironlb_speaker_core::Input;
 
 use super::frames::address;
 use super::{CLUSTER, Cluster, FRONT, Lan, Message, Pid};

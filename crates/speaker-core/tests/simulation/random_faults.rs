@@ -29,8 +29,8 @@ const QUIET: u64 = 180_000;
 const STEP: u64 = 250;
 
 /// Two to ten nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
-/// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too. In half of the Eips, a later
-/// Service shares a vip.
+/// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too. In half of the Eips, a
+/// later Service shares a vip.
 fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut random = Random(SplitMix64::new(seed));
     let mut site = site::site(random.one_of(&[2, 2, 3, 3, 3, 4, 7, 10]), 0);
@@ -259,7 +259,8 @@ impl Run {
                     self.inject(Fault::Start(node));
                 }
             }
-            // A speaker that returns before its death is noticed seems to have withdrawn its vips. No machine boots so fast.
+            // A speaker that returns before its death is noticed seems to have withdrawn its vips. No machine boots so
+            // fast.
             boot @ Fault::Power(_, true) => {
                 self.cluster.run(500);
                 self.inject(boot);

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use ironlb_machine::Input;
 use ironlb_model::{DrainCause, HelloKey, OptIn, Port, Service, ServiceId, TrafficPolicy, Transport, WallTime};
+use ironlb_speaker_core::Input;
 
 use super::{Bug, Cluster, Event, Lan, Message, Node, Pid};
 use crate::site;

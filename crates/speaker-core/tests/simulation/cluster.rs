@@ -12,13 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, Objects, Snapshot};
-use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Speaker, WriteThrottle};
 use ironlb_membership::{Config, Hello, Keys, Notice, ObservationKind, Timing};
 use ironlb_model::{
     Endpoints, EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Reducer, SpeakerReport, SplitMix64,
     Timestamp,
 };
 use ironlb_rules::ConnectionDraining;
+use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output, Speaker, WriteThrottle};
 
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;
@@ -664,7 +664,7 @@ impl Cluster {
                 }
                 self.end(pid);
             }
-            Output::Event(ironlb_machine::Event::Lan(_, Notice::Interrupted { node: other })) => {
+            Output::Event(ironlb_speaker_core::Event::Lan(_, Notice::Interrupted { node: other })) => {
                 *self.watcher.interruptions.entry((site::node_name(node), other)).or_default() += 1;
             }
             Output::Ready | Output::Event(_) => {}

@@ -138,8 +138,8 @@ fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
 }
 
-/// True if a node with a ready pod of the later Service has lost its cluster link, and sends hellos on its other LAN. It
-/// cannot report the loss, so a shared vip is offered to it until its pods are no longer ready.
+/// True if a node with a ready pod of the later Service has lost its cluster link, and sends hellos on its other LAN.
+/// It cannot report the loss, so a shared vip is offered to it until its pods are no longer ready.
 fn is_offered_to_unplugged_node(cluster: &Cluster, vip: IpAddr) -> bool {
     let Some(endpoints) = later_service(cluster, vip).and_then(|later| cluster.site.endpoints.get(&later.id)) else {
         return false;
