@@ -27,7 +27,7 @@ REPO = pathlib.Path(__file__).resolve().parent.parent
 FORBIDDEN_CALLS = REPO / "scripts" / "pure-clippy.toml"
 
 PURE = {
-    "model", "ipam", "announce", "rules", "diagnose", "publish", "membership", "speaker-core", "layer2-proto",
+    "model", "ipam", "announce", "rules", "diagnose", "controller-core", "membership", "speaker-core", "layer2-proto",
     "bgp-proto", "bfd-proto", "api", "translate", "migrate",
 }
 
@@ -40,7 +40,7 @@ ARROWS = {
     "announce": {"model"},
     "rules": {"announce", "model"},
     "diagnose": {"ipam", "model"},
-    "publish": {"diagnose", "ipam", "model"},
+    "controller-core": {"diagnose", "ipam", "model"},
     "membership": {"model"},
     "speaker-core": {"announce", "rules", "membership", "model"},
     "layer2-proto": {"model"},
@@ -56,7 +56,7 @@ ARROWS = {
     "nftables": {"model"},
     "telemetry": set(),
     # loops: observe, decide, act
-    "controller": {"host", "k8s", "translate", "ipam", "diagnose", "publish", "model", "api", "telemetry"},
+    "controller": {"host", "k8s", "translate", "ipam", "diagnose", "controller-core", "model", "api", "telemetry"},
     "speaker": {
         "host", "k8s", "translate", "announce", "membership", "speaker-core", "layer2", "layer2-proto", "bgp", "bgp-proto",
         "bfd-proto", "rules", "nftables", "model", "api", "telemetry",
@@ -74,7 +74,7 @@ ARROWS = {
     # BGP and BFD, tested with other routers
     "interop": {"lab", "model", "host", "bgp", "bgp-proto", "bfd-proto"},
     # benchmarks: they measure the decisions, and run the controller's binary
-    "bench": {"model", "ipam", "publish", "api", "apiserver", "lab"},
+    "bench": {"model", "ipam", "controller-core", "api", "apiserver", "lab"},
     # values for the tests of pure crates; it links proptest, which draws random numbers
     "sim": {"model"},
 }

@@ -1,8 +1,8 @@
 //! Carries out the controller's writes.
 
+use ironlb_controller_core::Action;
 use ironlb_k8s::Writer;
 use ironlb_model::{Event, EventType, Issue, Reason, WriteOutcome};
-use ironlb_publish::Action;
 
 /// Carries out an action. `reconcile.rs` sends the Events.
 pub(crate) async fn act(writer: &Writer, action: Action) -> WriteOutcome {

@@ -1,7 +1,8 @@
 //! The controller assigns vips to Services, and keeps the statuses of Services and Eips up to date.
 //!
-//! The controller is a loop around [`ironlb_publish::step`]. Each round takes a snapshot of the stores, calls `step`,
-//! and makes the writes that `step` returns. One replica leads and decides. The others keep their stores up to date.
+//! The controller is a loop around [`ironlb_controller_core::step`]. Each round takes a snapshot of the stores, calls
+//! `step`, and makes the writes that `step` returns. One replica leads and decides. The others keep their stores up to
+//! date.
 //!
 //! This crate has no rule about addresses, and announces nothing.
 //!

@@ -2,7 +2,7 @@
 //!
 //! 1. Wait for a change, for the outcome of a write, or until a round is due.
 //! 2. Take a snapshot of the stores. This needs no API call.
-//! 3. Decide: [`ironlb_publish::step`]. `pace.rs` limits how often.
+//! 3. Decide: [`ironlb_controller_core::step`]. `pace.rs` limits how often.
 //! 4. Start the writes, a limited number at the same time. Each write checks first that this replica still leads.
 //! 5. List the Services again if the decision needs it.
 
@@ -10,11 +10,11 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ironlb_controller_core::{Action, ActionId, Limits, Memory, Planned, Step, step};
 use ironlb_host::{Backoff, clock};
 use ironlb_k8s::client::REQUEST_TIMEOUT;
 use ironlb_k8s::{Events, Stores, Term, Throttle, Writer};
 use ironlb_model::{Issue, OtherLoadBalancer, Settings, Snapshot, Timestamp, WriteOutcome};
-use ironlb_publish::{Action, ActionId, Limits, Memory, Planned, Step, step};
 use ironlb_telemetry::fields;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;

@@ -4,7 +4,7 @@
 //!
 //! | view | calls |
 //! |---|---|
-//! | conditions and Events (crate `publish`) | [`service_conditions`], [`project_eips`] |
+//! | conditions and Events (crate `controller-core`) | [`service_conditions`], [`project_eips`] |
 //! | conditions of BGP objects | [`peer_conditions`], [`conf_conditions`] |
 //! | metrics | [`overview()`] |
 //! | `ironlb explain` | [`explain()`] |

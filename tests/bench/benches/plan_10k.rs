@@ -4,9 +4,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use ironlb_bench::{Cluster, compare, newcomer, report};
+use ironlb_controller_core::{Limits, Memory, step};
 use ironlb_ipam::{Overlay, plan};
 use ironlb_model::{Prefix, Snapshot, Timestamp};
-use ironlb_publish::{Limits, Memory, step};
 
 const LIMIT: Duration = Duration::from_millis(45);
 /// The whole step also writes and compares the texts of all conditions. Chosen: still much less than the writes

@@ -5,13 +5,13 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ironlb_controller_core::{Action, Limits, Memory, step};
 use ironlb_ipam::{Overlay, plan};
 use ironlb_model::{
     AddressRange, Announcement, Change, ConditionWrite, Eip, EipStatus, FamilyPolicy, IngressAddress, IpFamily, Labels,
     Node, NodeName, OptIn, Pool, Port, Prefix, ResourceVersion, Service, ServiceId, ServicePatch, Sharing, ShortVec,
     Snapshot, SpeakerReport, Timestamp, TrafficPolicy, Transport, WallTime,
 };
-use ironlb_publish::{Action, Limits, Memory, step};
 
 /// The size of a cluster.
 #[derive(Debug, Clone, Copy)]

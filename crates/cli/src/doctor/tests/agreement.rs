@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ironlb_controller_core::{Action, Limits, Memory, Step, step};
 use ironlb_diagnose::{explain, overview};
 use ironlb_k8s::read_once::Details;
 use ironlb_model::{
     ADDRESS_ASSIGNED, ANNOUNCED, Condition, ConditionStatus, Event, EventType, NodeName, ObjectRef, Reason, Severity,
     Snapshot, Timestamp, WallTime,
 };
-use ironlb_publish::{Action, Limits, Memory, Step, step};
 use ironlb_sim::{add_speaker, any_snapshot, check, finds, patched};
 use proptest::prelude::*;
 use proptest::test_runner::Config;

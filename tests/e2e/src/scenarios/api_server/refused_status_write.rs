@@ -24,7 +24,7 @@ pub const SCENARIO: Scenario = Scenario {
 const REFUSALS: usize = 5;
 
 /// The minimum time between the first two refusals. Each further time must be at least twice the one before: that is
-/// the controller's back-off (`crates/publish/src/memory/retries.rs`).
+/// the controller's back-off (`crates/controller-core/src/memory/retries.rs`).
 const FIRST_WAIT: Duration = Duration::from_millis(200);
 
 /// The time between two reads of the counter. Chosen: much shorter than the back-off.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
+use ironlb_controller_core::WriteState;
 use ironlb_model::{ResourceVersion, Service, ServicePatch, WallTime, WriteOutcome, fnv};
-use ironlb_publish::WriteState;
 
 use super::{Cluster, Fault, LateWrite, Request};
 

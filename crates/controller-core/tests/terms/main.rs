@@ -1,8 +1,8 @@
 //! Searches every interleaving of two controllers, the API server, the watch and the user, for a few changes of each.
 //! No two Services get one address, no Service loses its address, and no write of an earlier leader causes that.
 //!
-//! The decisions are real: [`ironlb_publish::step`] with its memory. The terms of leadership follow these guarantees of
-//! the election:
+//! The decisions are real: [`ironlb_controller_core::step`] with its memory. The terms of leadership follow these
+//! guarantees of the election:
 //!
 //! - at most one leader may send requests at a time. When the next leader begins, no request of the earlier leader is
 //!   in flight (searched in `ironlb-k8s`, `election/tests/interleavings.rs`);

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ironlb_controller_core::{Action, ActionId, Memory, WriteState, step};
 use ironlb_model::{
     Eip, ResourceVersion, Service, ServiceId, ServicePatch, Snapshot, Timestamp, WallTime, WriteOutcome,
 };
-use ironlb_publish::{Action, ActionId, Memory, WriteState, step};
 use ironlb_sim::{EipWith, ServiceWith, eip, patched, ready, service};
 
 /// The limits of a search, and the fault in it.
@@ -258,7 +258,7 @@ impl Cluster {
         }
         self.standby = self.services.clone();
         let may_freeze = self.limits.fault == Fault::FrozenBeforeSending;
-        let memory = Memory::new(ironlb_publish::Limits {
+        let memory = Memory::new(ironlb_controller_core::Limits {
             request_timeout: Duration::from_secs(4),
             conflict_counts: Duration::from_mins(5),
         });
