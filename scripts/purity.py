@@ -27,7 +27,7 @@ REPO = pathlib.Path(__file__).resolve().parent.parent
 FORBIDDEN_CALLS = REPO / "scripts" / "pure-clippy.toml"
 
 PURE = {
-    "model", "ipam", "announce", "rules", "diagnose", "controller-core", "membership", "speaker-core", "layer2-proto",
+    "model", "ipam", "announce", "nftables-rules", "diagnose", "controller-core", "membership", "speaker-core", "layer2-proto",
     "bgp-proto", "bfd-proto", "api", "translate", "migrate",
 }
 
@@ -38,11 +38,11 @@ ARROWS = {
     "api": {"model"},
     "ipam": {"model"},
     "announce": {"model"},
-    "rules": {"announce", "model"},
+    "nftables-rules": {"announce", "model"},
     "diagnose": {"ipam", "model"},
     "controller-core": {"diagnose", "ipam", "model"},
     "membership": {"model"},
-    "speaker-core": {"announce", "rules", "membership", "model"},
+    "speaker-core": {"announce", "nftables-rules", "membership", "model"},
     "layer2-proto": {"model"},
     "bgp-proto": {"model"},
     "bfd-proto": {"model"},
@@ -59,7 +59,7 @@ ARROWS = {
     "controller": {"host", "k8s", "translate", "ipam", "diagnose", "controller-core", "model", "api", "telemetry"},
     "speaker": {
         "host", "k8s", "translate", "announce", "membership", "speaker-core", "layer2", "layer2-proto", "bgp", "bgp-proto",
-        "bfd-proto", "rules", "nftables", "model", "api", "telemetry",
+        "bfd-proto", "nftables-rules", "nftables", "model", "api", "telemetry",
     },
     # the binary
     "cli": {

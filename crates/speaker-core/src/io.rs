@@ -10,7 +10,7 @@ use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
     ServiceId, SpeakerReport, Timestamp, WallTime,
 };
-use ironlb_rules::{LostNodes, RuleDecision};
+use ironlb_nftables_rules::{LostNodes, RuleDecision};
 
 use crate::HandOver;
 
@@ -29,7 +29,7 @@ pub struct LocalFacts {
     pub forwards: BTreeSet<IpFamily>,
     pub receives_forwarded: bool,
     pub blocked_paths: BTreeSet<BlockedPath>,
-    /// See [`PathChecks::passed_request`](ironlb_rules::PathChecks::passed_request).
+    /// See [`PathChecks::passed_request`](ironlb_nftables_rules::PathChecks::passed_request).
     pub passed_request: Option<Timestamp>,
     /// True until the kernel has accepted or refused the first nftables rules.
     pub rules_pending: bool,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ironlb_announce::Snapshot;
 use ironlb_model::{DrainCause, Node, NodeName, Timestamp};
-use ironlb_rules::PathChecks;
+use ironlb_nftables_rules::PathChecks;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PlannedMoves {

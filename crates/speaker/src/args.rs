@@ -6,7 +6,7 @@ use ironlb_announce::ExcludeLabel;
 use ironlb_k8s::{ClusterArgs, duration, duration_within};
 use ironlb_membership::Timing;
 use ironlb_model::{ReturnPath, RoutingNumbers};
-use ironlb_rules::ConnectionDraining;
+use ironlb_nftables_rules::ConnectionDraining;
 use ironlb_telemetry::TelemetryArgs;
 
 /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does.

@@ -17,7 +17,7 @@ use hyper_util::rt::TokioIo;
 use ironlb_announce::{ProxyAnswer, ProxyProbe};
 use ironlb_host::essential_task;
 use ironlb_k8s::send_if_changed;
-use ironlb_rules::{ProxyMode, ProxySettings};
+use ironlb_nftables_rules::{ProxyMode, ProxySettings};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

@@ -15,7 +15,7 @@ use ironlb_host::path_probe::send_probe;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_model::{EndpointsMap, Interfaces};
 use ironlb_nftables::Feature;
-use ironlb_rules::{
+use ironlb_nftables_rules::{
     CHECK_INTERVAL, Facts, Frame, Input, Output, ProxySettings, RuleDecision, RulePlan, RuleSettings, RulesMachine,
     Sockets,
 };

@@ -10,7 +10,7 @@ use ironlb_k8s::{API_METRICS, ApiUse, Clients, Holder, Scope, SpeakerLease, Stor
 use ironlb_layer2::{Config, Layer2, Observation, Rate};
 use ironlb_membership::Timing;
 use ironlb_model::{NodeName, RoutingNumbers};
-use ironlb_rules::RuleSettings;
+use ironlb_nftables_rules::RuleSettings;
 use ironlb_speaker_core::Speaker;
 use ironlb_telemetry::{Liveness, Metrics, Readiness};
 use tokio::sync::{mpsc, oneshot};

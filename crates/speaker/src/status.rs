@@ -12,7 +12,7 @@ use ironlb_model::{
     BgpSummary, Carrier, EipName, InterfaceName, LanReport, NodeName, Outage, Reason, ReportedConflict, SpeakerReport,
     SpeakerSummary, WallTime,
 };
-use ironlb_rules::MissingRules;
+use ironlb_nftables_rules::MissingRules;
 use ironlb_speaker_core::{MissingHellos, Report, Staleness};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 

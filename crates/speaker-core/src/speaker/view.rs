@@ -9,7 +9,7 @@ use ironlb_membership::{Expected, Lan};
 use ironlb_model::{
     Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix, SpeakerSummary, is_same_lan, subnets,
 };
-use ironlb_rules::LostNodes;
+use ironlb_nftables_rules::LostNodes;
 
 use super::Speaker;
 use crate::LocalFacts;

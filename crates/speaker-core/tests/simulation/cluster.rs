@@ -17,7 +17,7 @@ use ironlb_model::{
     Endpoints, EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Reducer, SpeakerReport, SplitMix64,
     Timestamp,
 };
-use ironlb_rules::ConnectionDraining;
+use ironlb_nftables_rules::ConnectionDraining;
 use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output, Speaker, WriteThrottle};
 
 pub(crate) use self::faults::Fault;

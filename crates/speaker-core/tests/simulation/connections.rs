@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ironlb_model::Announcement;
-use ironlb_rules::ConnectionDraining;
+use ironlb_nftables_rules::ConnectionDraining;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::random_faults::add_router;

@@ -1,4 +1,4 @@
-//! The socket for the probes of [`PathChecks`](ironlb_rules::PathChecks).
+//! The socket for the probes of [`PathChecks`](ironlb_nftables_rules::PathChecks).
 
 use ironlb_host::path_probe::ProbeListener;
 use ironlb_model::ProbeTag;

@@ -11,7 +11,7 @@ use ironlb_announce::GatewayCheck;
 use ironlb_host::policy_routing::{MarkRule, NextHop};
 use ironlb_host::route::Netlink;
 use ironlb_model::Replies;
-use ironlb_rules::RulePlan;
+use ironlb_nftables_rules::RulePlan;
 use ironlb_telemetry::fields;
 use tracing::{debug, info, warn};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ironlb_announce::GatewayProblem;
 use ironlb_host::clock;
 use ironlb_model::{NodeName, Outage, WallTime};
-use ironlb_rules::Status;
+use ironlb_nftables_rules::Status;
 use ironlb_telemetry::fields;
 use tokio::sync::watch;
 use tracing::{error, info, warn};
@@ -95,7 +95,8 @@ fn log_avoided(before: &BTreeMap<NodeName, Outage>, nodes: &BTreeMap<NodeName, O
     }
 }
 
-/// Runs outside the loop's thread, until the loop has ended. Each check sends the packet counters, which shows progress.
+/// Runs outside the loop's thread, until the loop has ended. Each check sends the packet counters, which shows
+/// progress.
 ///
 /// A stuck loop must not fail a health check or the Lease. All nodes get the same input, so all addresses could stop
 /// together.

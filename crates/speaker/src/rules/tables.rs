@@ -9,7 +9,7 @@ use ironlb_host::backoff::Backoff;
 use ironlb_host::clock;
 use ironlb_model::{IpFamily, Rules, Timestamp};
 use ironlb_nftables::{DeadFlows, Feature, LoadedTable, RECEIVED, SENT};
-use ironlb_rules::Accepted;
+use ironlb_nftables_rules::Accepted;
 use ironlb_telemetry::fields;
 use tracing::{info, warn};
 
@@ -21,8 +21,8 @@ const RETRIES: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(1)];
 /// connection.
 const DROPPED_PROBES: u8 = 3;
 
-/// The most deletions of conntrack entries between two checks. Each reads all UDP entries, and a tenant can cause one by
-/// changing its endpoints. Chosen: the nodes of one hypervisor die within a second.
+/// The most deletions of conntrack entries between two checks. Each reads all UDP entries, and a tenant can cause one
+/// by changing its endpoints. Chosen: the nodes of one hypervisor die within a second.
 const DELETIONS: u8 = 3;
 
 /// Forwarded packets, in both families.

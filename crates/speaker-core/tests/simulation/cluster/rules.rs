@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{FailoverPort, Hop, IpFamily, MacAddr, PathProbe, ProbeTag, RoutingNumbers, Rules, Timestamp};
-use ironlb_rules::{
+use ironlb_nftables_rules::{
     Accepted, ConnectionDraining, Facts, Frame, Input, Output, ProxyMode, ProxySettings, RuleSettings, RulesMachine,
     Sockets,
 };

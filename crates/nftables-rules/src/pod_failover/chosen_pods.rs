@@ -1,7 +1,7 @@
 //! Which pods this node has chosen for UDP flows, and which of them are gone.
 //!
-//! kube-proxy deletes the conntrack entries of a removed pod once. If the speaker learns of the removal later, its rules
-//! give that pod to these flows again, and each further packet keeps the entry alive.
+//! kube-proxy deletes the conntrack entries of a removed pod once. If the speaker learns of the removal later, its
+//! rules give that pod to these flows again, and each further packet keeps the entry alive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -14,8 +14,8 @@ use super::ports::PodRules;
 use super::trust::Trust;
 use crate::{MAX_ELEMENTS, RuleInputs};
 
-/// A pod is remembered for this long after the rules have last had it. Chosen: a speaker notices within this time that it
-/// is stale.
+/// A pod is remembered for this long after the rules have last had it. Chosen: a speaker notices within this time that
+/// it is stale.
 const REMEMBERED_FOR: Duration = Duration::from_secs(10);
 
 /// The limit for both families, because tenants choose how often their pods change.

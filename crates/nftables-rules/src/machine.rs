@@ -55,7 +55,8 @@ struct Planned {
 /// The state machine for the rules of one speaker.
 ///
 /// After each call of [`handle_input`](Self::handle_input) or [`handle_timeout`](Self::handle_timeout), run all outputs
-/// of [`poll_output`](Self::poll_output). It is apart from the speaker's own machine, because a load can block for seconds.
+/// of [`poll_output`](Self::poll_output). It is apart from the speaker's own machine, because a load can block for
+/// seconds.
 #[derive(Debug)]
 pub struct RulesMachine {
     settings: RuleSettings,

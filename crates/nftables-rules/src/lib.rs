@@ -5,7 +5,8 @@
 //! - `draining`: to which node a packet of an unknown connection goes, and whether it arrives;
 //! - `pod_failover`: which pods get no connections, because their node is dead.
 //!
-//! This crate does no IO. The crate `nftables` loads the rules, and `speaker/src/rules.rs` has the loop around the machine.
+//! This crate does no IO. The crate `nftables` loads the rules, and `speaker/src/rules.rs` has the loop around the
+//! machine.
 //!
 //! Start reading at [`RulesMachine`], and then `plan.rs`.
 

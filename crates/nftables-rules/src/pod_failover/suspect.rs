@@ -32,7 +32,8 @@ pub(super) struct Silence {
     pub(super) since: Option<Timestamp>,
     /// The time of the last probe.
     pub(super) probed_at: Option<Timestamp>,
-    /// The pings, or the probes after which another host was heard. A count, so that a stalled speaker finds no node dead.
+    /// The pings, or the probes after which another host was heard. A count, so that a stalled speaker finds no node
+    /// dead.
     pub(super) missed: u32,
     /// The probes in a row after which no host was heard.
     pub(super) unheard: u32,

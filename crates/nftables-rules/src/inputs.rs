@@ -117,7 +117,8 @@ impl RuleInputs<'_> {
         self.interfaces_with(self.step.announcements.bgp.sessions.values().map(|session| &session.peering))
     }
 
-    /// Like [`Self::external_interfaces`], but for all BgpPeers, because another load balancer still has their sessions.
+    /// Like [`Self::external_interfaces`], but for all BgpPeers, because another load balancer still has their
+    /// sessions.
     pub(crate) fn interfaces_before_hand_over(&self) -> Vec<&Interface> {
         let with_session = self.step.announcements.bgp.sessions.values().map(|session| &session.peering);
         self.interfaces_with(

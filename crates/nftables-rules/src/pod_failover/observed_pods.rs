@@ -1,7 +1,7 @@
 //! For how long the kernel has looked for replies of each pod on a dead node.
 //!
-//! A pod that has replied within [`Outage::LONG_AFTER`] keeps its connections. The kernel records replies only while the
-//! pod is in the table, and a pod can get there long after its node has died.
+//! A pod that has replied within [`Outage::LONG_AFTER`] keeps its connections. The kernel records replies only while
+//! the pod is in the table, and a pod can get there long after its node has died.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
