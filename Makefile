@@ -186,7 +186,7 @@ test-image-writer:
 
 # Some unit tests use the lab's API server.
 test-unit: prerequisites-build lab-bin ## all tests that need no lab site
-	@$(PART) 'unit and property tests' scripts/parallel_tests.py crates tests/apiserver tests/backend tests/sim
+	@$(PART) 'unit and property tests' scripts/parallel_tests.py crates tests/apiserver tests/backend tests/testkit
 
 # `make check` skips this test if Helm is not installed.
 test-chart: lab-bin

@@ -76,11 +76,11 @@ ARROWS = {
     # benchmarks: they measure the decisions, and run the controller's binary
     "bench": {"model", "ipam", "controller-core", "api", "apiserver", "lab"},
     # values for the tests of pure crates; it links proptest, which draws random numbers
-    "sim": {"model"},
+    "testkit": {"model"},
 }
 
 # Dev-dependencies are not linked into the product. But tests must not use the binary or the loops, and the tests of a
-# pure crate use only pure crates and `sim`.
+# pure crate use only pure crates and `testkit`.
 DEV_FORBIDDEN = {"cli", "controller", "speaker"}
 
 # Crates that do IO, read a clock, start a runtime or draw random numbers. A pure crate must not link them.
@@ -128,7 +128,7 @@ def arrow_faults(packages):
             if target is None:
                 continue
             if dependency["kind"] == "dev":
-                if target in DEV_FORBIDDEN or (crate in PURE and target not in PURE | {"sim"}):
+                if target in DEV_FORBIDDEN or (crate in PURE and target not in PURE | {"testkit"}):
                     yield f"bad arrow (tests): {crate} -> {target}"
             elif target not in ARROWS[crate]:
                 allowed = ", ".join(sorted(ARROWS[crate])) or "nothing of ours"

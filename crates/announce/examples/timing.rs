@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use ironlb_announce::{LocalView, Memory, Snapshot, WithholdCause, step};
 use ironlb_model::{Timestamp, TrafficPolicy};
-use ironlb_sim::site;
+use ironlb_testkit::site;
 
 fn main() {
     println!("{:>9} {:>6} {:>7} {:>12} {:>12}", "services", "nodes", "policy", "all unowned", "all owned");

@@ -56,7 +56,7 @@ mod takeover;
 mod vips;
 
 #[cfg(test)]
-use ironlb_sim::site;
+use ironlb_testkit::site;
 
 pub use bgp::{BgpIdentity, BgpPlan, Restarts, SHUTDOWN_WAIT, SessionSpec};
 pub use boot::Boot;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use ironlb_sim::quotes::{faults, of_crate, quotes};
+use ironlb_testkit::quotes::{faults, of_crate, quotes};
 
 #[test]
 fn each_sentence_has_its_line_and_its_test() {

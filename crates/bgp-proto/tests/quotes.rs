@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use ironlb_sim::quotes::{Quote, faults, of_crate, quotes};
+use ironlb_testkit::quotes::{Quote, faults, of_crate, quotes};
 
 /// Reads `specs/exceptions`. Each file has one sentence that ironlb does not follow on purpose. Returns the section and
 /// the words of each sentence, and the errors in the files.

@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn every_default_socket_opens_on_a_node_without_ipv6() {
-        ironlb_sim::without_ipv6::run(|| {
+        ironlb_testkit::without_ipv6::run(|| {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             let _context = runtime.enter();
             let sockets = sockets_of(&crate::Listener { port: 0, addresses: Vec::new() });

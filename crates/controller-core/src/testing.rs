@@ -1,4 +1,4 @@
-//! Rounds of the controller for tests. The values that go into them are in `ironlb-sim`.
+//! Rounds of the controller for tests. The values that go into them are in `ironlb-testkit`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use ironlb_ipam::{Overlay, Plan, plan};
 use ironlb_model::{
     Eip, ObjectRef, ResourceVersion, Service, ServiceId, ServicePatch, Snapshot, Timestamp, WallTime, WriteOutcome,
 };
-pub(crate) use ironlb_sim::*;
+pub(crate) use ironlb_testkit::*;
 
 use crate::{Action, Limits, Memory, Step, step};
 

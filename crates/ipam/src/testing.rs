@@ -1,9 +1,9 @@
-//! Plans for tests. The values that go into them are in `ironlb-sim`.
+//! Plans for tests. The values that go into them are in `ironlb-testkit`.
 
 use std::net::IpAddr;
 
 use ironlb_model::{ServiceId, Snapshot};
-pub(crate) use ironlb_sim::*;
+pub(crate) use ironlb_testkit::*;
 
 use crate::{Overlay, Plan, plan};
 

@@ -106,7 +106,7 @@ impl Obstacles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ironlb_sim::site::ip;
+    use ironlb_testkit::site::ip;
 
     fn add(obstacles: &mut Obstacles, cause: MissingRules) {
         match cause {

@@ -12,7 +12,7 @@ use ironlb_model::{
     NodeName, Peering, Pool, Port, Prefix, Reducer, Rejected, RoutingNumbers, Rules, Service, ServiceId, ServiceMap,
     Timestamp, TrafficPolicy, Transport,
 };
-use ironlb_sim::site::{
+use ironlb_testkit::site::{
     edit_eip, edit_node, edit_service, eip, interface, interfaces, ip, node_address, node_name, put_endpoints,
     put_service, service, site, vip,
 };

@@ -252,7 +252,7 @@ async fn ipv4_client_reads_metrics() {
 #[tokio::test]
 async fn default_address_serves_ipv4_with_and_without_ipv6() {
     ipv4_client_reads_metrics().await;
-    ironlb_sim::without_ipv6::run(|| {
+    ironlb_testkit::without_ipv6::run(|| {
         tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

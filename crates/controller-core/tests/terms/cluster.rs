@@ -9,7 +9,7 @@ use ironlb_controller_core::{Action, ActionId, Memory, WriteState, step};
 use ironlb_model::{
     Eip, ResourceVersion, Service, ServiceId, ServicePatch, Snapshot, Timestamp, WallTime, WriteOutcome,
 };
-use ironlb_sim::{EipWith, ServiceWith, eip, patched, ready, service};
+use ironlb_testkit::{EipWith, ServiceWith, eip, patched, ready, service};
 
 /// The limits of a search, and the fault in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

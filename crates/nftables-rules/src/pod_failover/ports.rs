@@ -150,7 +150,7 @@ fn contested_ports(snapshot: &Snapshot, vips: &BTreeSet<IpAddr>) -> BTreeSet<(Ip
 
 #[cfg(test)]
 mod tests {
-    use ironlb_sim::site::{put_service, service, site, vip};
+    use ironlb_testkit::site::{put_service, service, site, vip};
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Addresses that another load balancer still announces.
 
 use ironlb_model::OptIn;
-use ironlb_sim::site::make_foreign;
+use ironlb_testkit::site::make_foreign;
 
 use super::*;
 

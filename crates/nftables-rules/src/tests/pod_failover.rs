@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ironlb_model::Outage::{Long, Over, Short};
 use ironlb_model::{Endpoint, Endpoints, FailoverPort, LostHellos, MacAddr, Outage, PodAddress, SliceTargets};
-use ironlb_sim::site::endpoint;
+use ironlb_testkit::site::endpoint;
 
 use super::*;
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ironlb_model::{Endpoint, Endpoints, PodAddress, Port, ServiceId, SliceTargets, Transport};
-use ironlb_sim::site::{edit_eip, edit_service, endpoint, node_name, put_service, service, vip};
+use ironlb_testkit::site::{edit_eip, edit_service, endpoint, node_name, put_service, service, vip};
 use proptest::prelude::*;
 
 use super::*;
@@ -111,7 +111,7 @@ fn check((is_local, [is_shared, is_layer2], [s0, s1], new_pods): Case, reader: u
     for (pods, seconds) in [(&s0, 0), (&s0, 100), (&new_pods, 101), (&new_pods, 130)] {
         put_pods(&mut node.site, "s0", pods);
         let reduced = Objects::new(&node.site, &node_name(reader), &mut reducer).reduced;
-        let now = ironlb_sim::seconds(seconds);
+        let now = ironlb_testkit::seconds(seconds);
         let decided =
             Decided { step: step(&reduced, &node.view, &mut memories[0], now), snapshot: reduced, ..node.decide() };
         prop_assert_eq!(&decided.step, &step(&node.site, &node.view, &mut memories[1], now));

@@ -31,7 +31,7 @@ use std::net::IpAddr;
 
 use ironlb_membership::ObservationKind;
 use ironlb_model::{NodeName, TrafficPolicy};
-use ironlb_sim::site;
+use ironlb_testkit::site;
 use proptest::prelude::*;
 
 use cluster::{Bug, CLUSTER, Cluster, Fault};

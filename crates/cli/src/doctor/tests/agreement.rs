@@ -10,7 +10,7 @@ use ironlb_model::{
     ADDRESS_ASSIGNED, ANNOUNCED, Condition, ConditionStatus, Event, EventType, NodeName, ObjectRef, Reason, Severity,
     Snapshot, Timestamp, WallTime,
 };
-use ironlb_sim::{add_speaker, any_snapshot, check, finds, patched};
+use ironlb_testkit::{add_speaker, any_snapshot, check, finds, patched};
 use proptest::prelude::*;
 use proptest::test_runner::Config;
 use serde_json::Value;

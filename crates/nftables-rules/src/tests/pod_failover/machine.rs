@@ -87,7 +87,7 @@ fn a_round_of_probes_follows_the_load_that_a_waiting_answer_causes() {
 fn a_node_counts_as_receiving_for_30_seconds_after_a_forwarded_packet() {
     let mut machine = machine(ConnectionDraining::Auto);
     let receiving = [(0, 0), (2, 7), (31, 7), (32, 7)].map(|(second, received)| {
-        machine.handle_input(Input::Checked { received, must_load: false }, ironlb_sim::seconds(second));
+        machine.handle_input(Input::Checked { received, must_load: false }, ironlb_testkit::seconds(second));
         machine.status().is_receiving
     });
     assert_eq!(receiving, [false, true, true, false]);
