@@ -104,7 +104,7 @@ tidy:
 docs:
 	@$(PART) 'docs' scripts/lint.sh docs
 
-# `make crds` writes the files in crds/. This target only compares them.
+# `make generate` writes the files in crds/. This target only compares them.
 crds-diff:
 	@$(PART) 'CRDs are up to date' scripts/crds.sh --check
 
@@ -122,21 +122,11 @@ toolchain: ## use the Rust version of CI in this clone; needs rustup
 	@rustup toolchain install $(RUST) --profile minimal --component clippy,rustfmt --no-self-update
 	@rustup override set $(RUST)
 
-.PHONY: crds
-crds: prerequisites-build ## write crds/*.yaml and docs/reference.md from the types in crates/api
+.PHONY: generate
+generate: prerequisites-build ## write crds/, and the pages about fields, values, metrics and reasons
 	@scripts/crds.sh
-
-.PHONY: metrics-page
-metrics-page: prerequisites-build ## write docs/metrics.md from the tables of the metrics
-	@IRONLB_WRITE=1 cargo test --quiet --locked --workspace --bin ironlb page_lists_every_metric
-
-.PHONY: reasons-page
-reasons-page: prerequisites-build ## write docs/reasons.md from the table of the reasons
-	@IRONLB_WRITE=1 cargo test --quiet --locked --workspace --bin ironlb page_lists_every_reason
-
-.PHONY: values
-values: ## write docs/values.md from the comments in the chart's values.yaml
 	@scripts/values.py
+	@IRONLB_WRITE=1 cargo test --quiet --locked --workspace --bin ironlb page_lists_every_
 
 .PHONY: site
 site: ## build the documentation site from docs/; open site/index.html
@@ -151,7 +141,7 @@ SHORT_SCRIPTS = $(if $(filter 1/%,$(SHARD)),test-chart test-image-writer)
 LONG_SCRIPTS = $(if $(filter 1/%,$(SHARD)),test-monitoring demo-small demo-site)
 TEST_PROGRAMS = scripts/with-lab.sh scripts/parallel_tests.py --shard $(SHARD)
 
-.PHONY: test test-short test-small test-without-kubernetes test-rest test-all test-unit test-chart test-monitoring test-image-writer test-lab test-interop test-e2e
+.PHONY: test test-short test-small test-without-kubernetes test-rest test-all test-chart test-monitoring test-image-writer test-lab test-interop test-e2e
 ifeq ($(KUBERNETES),1.23)
 # Most other tests need admission policies or CEL rules.
 ONLY = quick-start take-over
@@ -183,10 +173,6 @@ endif
 
 test-image-writer:
 	@$(PART) 'image writer' python3 -B scripts/test_oci_image.py
-
-# Some unit tests use the lab's API server.
-test-unit: prerequisites-build lab-bin ## all tests that need no lab site
-	@$(PART) 'unit and property tests' scripts/parallel_tests.py crates tests/apiserver tests/backend tests/testkit
 
 # `make check` skips this test if Helm is not installed.
 test-chart: lab-bin

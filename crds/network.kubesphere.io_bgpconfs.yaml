@@ -1,4 +1,4 @@
-# Generated from crates/api. Change the types there, and run `make crds`.
+# Generated from crates/api. Change the types there, and run `make generate`.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -16,6 +16,6 @@ mkdir "$fresh/crds"
 generate "$fresh/crds" "$fresh/reference.md"
 [[ -n $(ls "$fresh/crds") ]] || { echo 'no CRD was generated' >&2 && exit 1; }
 diff --recursive --unified crds "$fresh/crds" && diff --unified docs/reference.md "$fresh/reference.md" || {
-    echo 'crds/ or docs/reference.md differs from the types in crates/api: run make crds' >&2
+    echo 'crds/ or docs/reference.md differs from the types in crates/api: run make generate' >&2
     exit 1
 }

@@ -13,7 +13,7 @@ SOURCE, PAGE = "charts/ironlb/values.yaml", "docs/values.md"
 
 HEAD = f"""# The values of the chart
 
-`make values` writes this page from [values.yaml](../{SOURCE}). Helm refuses a value that is not listed here, except `global` and
+`make generate` writes this page from [values.yaml](../{SOURCE}). Helm refuses a value that is not listed here, except `global` and
 `enabled` of an umbrella chart.
 [The page about GitOps](gitops.md) has examples.
 """
@@ -83,7 +83,7 @@ def main():
     if sys.argv[1:] != ["--check"]:
         (REPO / PAGE).write_text(text)
     elif (REPO / PAGE).read_text() != text:
-        sys.exit(f"{PAGE} differs from {SOURCE}: run make values")
+        sys.exit(f"{PAGE} differs from {SOURCE}: run make generate")
 
 
 main()

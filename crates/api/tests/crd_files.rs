@@ -20,7 +20,7 @@ fn committed_crd_files_are_what_the_types_give() {
     let generated = render::files().expect("the CRDs are YAML");
     assert_eq!(generated.keys().collect::<Vec<_>>(), committed.keys().collect::<Vec<_>>());
     for (name, text) in generated {
-        assert!(committed.get(&name) == Some(&text), "crds/{name} is out of date: run make crds");
+        assert!(committed.get(&name) == Some(&text), "crds/{name} is out of date: run make generate");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Every reason that ironlb reports, with its severity, summary and fix.
 //!
 //! Conditions, Events, metrics and the commands all use these names, and users' alerts depend on them. Cases with the
-//! same fix have one reason, and the message says which case it is. `make reasons-page` writes `docs/reasons.md` from
+//! same fix have one reason, and the message says which case it is. `make generate` writes `docs/reasons.md` from
 //! the table.
 
 mod table;

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 const HEAD: &str = "\
-<!-- Generated from crates/api. Change the comments of the types there, and run `make crds`. -->
+<!-- Generated from crates/api. Change the comments of the types there, and run `make generate`. -->
 # API reference (CRDs)
 
 [Eip](#eip), [BgpConf](#bgpconf), [BgpPeer](#bgppeer), [Speaker](#speaker). No object has a namespace. `kubectl explain` shows the

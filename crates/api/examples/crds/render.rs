@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-const HEADER: &str = "# Generated from crates/api. Change the types there, and run `make crds`.\n";
+const HEADER: &str = "# Generated from crates/api. Change the types there, and run `make generate`.\n";
 
 /// Each CRD as YAML, by file name (its plural and group).
 pub(crate) fn files() -> anyhow::Result<BTreeMap<String, String>> {

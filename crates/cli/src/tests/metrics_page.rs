@@ -1,4 +1,4 @@
-//! Generates `docs/metrics.md` from the tables of the metrics. `make metrics-page` writes the file, and the test only
+//! Generates `docs/metrics.md` from the tables of the metrics. `make generate` writes the file, and the test only
 //! compares it.
 
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use super::documented_names::{all_exist, names, repository};
 
 const HEAD: &str = "# Metrics
 
-<!-- `make metrics-page` generates this page from the code. -->
+<!-- `make generate` generates this page from the code. -->
 
 [Monitoring](monitoring.md) says how Prometheus gets these metrics. [Reasons](reasons.md) explains each value of the label
 `reason`. The label `family` is `IPv4` or `IPv6`. A gauge by reason has no series while its count is 0.
@@ -60,7 +60,7 @@ fn page_lists_every_metric() -> Result<()> {
     if std::env::var_os("IRONLB_WRITE").is_some() {
         std::fs::write(&file, page())?;
     }
-    ensure!(std::fs::read_to_string(&file)? == page(), "docs/metrics.md is out of date: run make metrics-page");
+    ensure!(std::fs::read_to_string(&file)? == page(), "docs/metrics.md is out of date: run make generate");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Generates `docs/reasons.md` from the table of reasons. `make reasons-page` writes the file, and the test only
+//! Generates `docs/reasons.md` from the table of reasons. `make generate` writes the file, and the test only
 //! compares it.
 
 use anyhow::{Result, ensure};
@@ -8,7 +8,7 @@ use super::documented_names::{all_exist, repository};
 
 const HEAD: &str = "# Reasons
 
-<!-- `make reasons-page` generates this page from the code. -->
+<!-- `make generate` generates this page from the code. -->
 
 Conditions, Events, metrics, `ironlb doctor`, `status` and `explain` use the same names for a problem. Cases with the same fix have one reason.
 The message beside it names the objects and the fields. [Troubleshooting](troubleshooting.md) starts from what you see.
@@ -44,7 +44,7 @@ fn page_lists_every_reason() -> Result<()> {
     if std::env::var_os("IRONLB_WRITE").is_some() {
         std::fs::write(&file, page())?;
     }
-    ensure!(std::fs::read_to_string(&file)? == page(), "docs/reasons.md is out of date: run make reasons-page");
+    ensure!(std::fs::read_to_string(&file)? == page(), "docs/reasons.md is out of date: run make generate");
     Ok(())
 }
 
