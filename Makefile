@@ -45,11 +45,24 @@ DOWNLOAD_FAILED := 69
 # The programs that `make lab-images` builds. `cargo run --package` would compile the dependencies again, with other features.
 BUILT = $(or $(CARGO_TARGET_DIR),target)/debug
 
-.PHONY: help
-help: ## list all commands
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# `## text` after a target is its description, and `##@ text` is a heading. These targets come first, in this order.
+MAIN_TARGETS := demo test check
 
-# --- prerequisites ---------------------------------------------------------------------------------------------------
+.PHONY: help
+help:
+	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
+	    /^##@ / { others = others "\n" substr($$0, 5) "\n" } \
+	    /^[a-z0-9-]+:.*## / { \
+	        line[$$1] = sprintf("  make %-15s %s\n", $$1, $$2); \
+	        if (!index(" " main " ", " " $$1 " ")) others = others line[$$1] \
+	    } \
+	    END { \
+	        print "Start here"; \
+	        for (i = 1; i <= split(main, names, " "); i++) printf "%s", line[names[i]]; \
+	        printf "%s", others \
+	    }' $(MAKEFILE_LIST)
+
+##@ Prerequisites
 
 .PHONY: root platform platform-site machine
 .PHONY: prerequisites prerequisites-small prerequisites-build prerequisites-image prerequisites-lab prerequisites-rest prerequisites-fuzz
@@ -76,8 +89,9 @@ machine: prerequisites
 root:
 	@$(if $(filter 0,$(shell id -u)),,$(error This needs root, because it makes network namespaces. Run `sudo make $(strip $(MAKECMDGOALS) $(MAKEOVERRIDES))`))
 
-# --- check: needs neither root nor a network ---------------------------------------------------------------------------
+##@ Checks and generated files
 
+# The checks need neither root nor a network.
 .PHONY: check fmt linters clippy purity tidy docs crds-diff chart
 check: prerequisites-build fmt linters clippy purity tidy docs crds-diff chart ## format, lints, spelling, links, dependencies between crates, docs, generated files, chart
 
@@ -132,7 +146,7 @@ generate: prerequisites-build ## write crds/, and the pages about fields, values
 site: ## build the documentation site from docs/; open site/index.html
 	@programs=$$(scripts/programs.sh mdbook) && "$$programs/mdbook" build
 
-# --- test ---------------------------------------------------------------------------------------------------------------
+##@ More tests
 
 # `make test-all SHARD=2/8` runs the second of eight shards of the test programs. CI runs all shards at the same time.
 SHARD = 1/1
@@ -243,7 +257,7 @@ else
 	@IRONLB_IMAGES=$(CURDIR)/image/bench $(PART) 'the guest as a node' scripts/with-lab.sh $(BUILT)/kernel
 endif
 
-# --- demo -----------------------------------------------------------------------------------------------------------------
+##@ More demos
 
 .PHONY: demo demo-site demo-small prerequisites-demo demo-bin demo-down
 demo: platform ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it; without privileges: demo-small
@@ -276,7 +290,7 @@ demo-recording: platform ## run the demo, and write its recording for the README
 	@scripts/prerequisites.sh recording
 	@scripts/record-demo.py docs/pictures/demo.svg make demo KEEP=
 
-# --- benchmarks and releases ------------------------------------------------------------------------------------------------
+##@ Benchmarks and releases
 
 .PHONY: bench image deny
 bench: prerequisites prerequisites-rest prerequisites-image ## run the benchmarks and compare them with their limits
