@@ -37,6 +37,9 @@ use crate::state_directory::StateDirectory;
 /// marks are harmless.
 const REMOVED_WITHIN: Duration = Duration::from_secs(2);
 
+/// New facts wait for at most this many timers. Chosen: the number of timers in the machine.
+const TIMERS_PER_TURN: usize = 8;
+
 /// The channels to the loop.
 #[derive(Debug)]
 pub(crate) struct NodeRules {
@@ -171,17 +174,26 @@ impl RulesLoop {
                 self.machine.handle_input(Input::Facts(facts), clock::now());
                 self.run_outputs().await;
             }
-            match wake {
-                Wake::Facts => {}
-                Wake::Frame(frame) => self.machine.handle_input(Input::Frames(vec![frame]), clock::now()),
-                Wake::Timer => self.machine.handle_timeout(clock::now()),
+            if let Wake::Frame(frame) = wake {
+                self.machine.handle_input(Input::Frames(vec![frame]), clock::now());
+                self.run_outputs().await;
             }
-            self.run_outputs().await;
+            self.run_due_timers().await;
 
-            self.close_unused_sockets();
-            self.publish_status();
             // With many changes, some branch is always ready. The task that asks kube-proxy runs in this thread too.
             tokio::task::yield_now().await;
+        }
+    }
+
+    /// Runs them in one turn. While pods change all the time, each timer would otherwise wait for another load.
+    async fn run_due_timers(&mut self) {
+        let begun = clock::now();
+        for _ in 0..TIMERS_PER_TURN {
+            if self.machine.poll_timeout().is_none_or(|due| due > begun) {
+                break;
+            }
+            self.machine.handle_timeout(clock::now());
+            self.run_outputs().await;
         }
     }
 
@@ -210,6 +222,8 @@ impl RulesLoop {
                 self.machine.handle_input(answer, clock::now());
             }
         }
+        self.close_unused_sockets();
+        self.publish_status();
     }
 
     /// Returns the answer, if the machine expects one.
