@@ -408,6 +408,11 @@ spec:
                       type: string
                     maxItems: 2
                     type: array
+                  readyForHandOver:
+                    description: |-
+                      True if the node has loaded its forwarding rules for the addresses that ironlb waits to take over from another
+                      load balancer, such as MetalLB. False if there are no such addresses.
+                    type: boolean
                   receiving:
                     description: |-
                       True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends
