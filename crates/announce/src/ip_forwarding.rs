@@ -9,21 +9,39 @@ use ironlb_model::{InterfaceName, Interfaces, SpeakerReport};
 
 use crate::{Announcements, other_proxy};
 
-/// The sysctls that must be 1 for the vips that this node can announce, as paths below `/proc/sys`.
+const IP_FORWARD: &str = "net/ipv4/ip_forward";
+
+/// The sysctls that an administrator must set to 1, as paths below `/proc/sys`. `is_off` says whether a sysctl is 0.
+///
+/// The vips of other nodes count too, so that the warning comes before a failover moves them here.
 #[must_use]
-pub fn forwarding_sysctls(decided: &Announcements, report: &SpeakerReport, interfaces: &Interfaces) -> Vec<String> {
+pub fn disabled_forwarding(
+    decided: &Announcements,
+    report: &SpeakerReport,
+    interfaces: &Interfaces,
+    is_off: impl Fn(&str) -> bool,
+) -> Vec<String> {
     if !has_kube_proxy(report, interfaces) {
         return Vec::new();
     }
 
     // In IPv4, the interface on which a packet arrives decides. In IPv6, only `all` does
     // (Documentation/networking/ip-sysctl.rst).
-    let mut sysctls: Vec<String> =
-        ipv4_interfaces(decided).iter().map(|name| format!("net/ipv4/conf/{name}/forwarding")).collect();
-    if decided.candidacies.keys().chain(decided.bgp.vips.keys()).any(IpAddr::is_ipv6) {
-        sysctls.push("net/ipv6/conf/all/forwarding".to_owned());
+    let of_interfaces = ipv4_interfaces(decided).into_iter().map(|name| format!("net/ipv4/conf/{name}/forwarding"));
+    let mut sysctls: Vec<String> = of_interfaces.filter(|path| is_off(path)).collect();
+    if !sysctls.is_empty() && is_off(IP_FORWARD) {
+        // This one also covers the interfaces of the pods, which the replies need.
+        sysctls = vec![IP_FORWARD.to_owned()];
+    }
+    let ipv6 = "net/ipv6/conf/all/forwarding";
+    if vips(decided).any(IpAddr::is_ipv6) && is_off(ipv6) {
+        sysctls.push(ipv6.to_owned());
     }
     sysctls
+}
+
+fn vips(decided: &Announcements) -> impl Iterator<Item = &IpAddr> {
+    decided.candidacies.keys().chain(decided.bgp.vips.keys()).chain(decided.withheld.keys())
 }
 
 /// A replacement for kube-proxy may bypass the kernel's forwarding, and can answer the same health check. A node
@@ -37,7 +55,7 @@ fn ipv4_interfaces(decided: &Announcements) -> BTreeSet<InterfaceName> {
     let mut names = BTreeSet::new();
     names.extend(in_layer2.map(|(_, (name, _))| name.clone()));
 
-    if decided.bgp.vips.keys().any(IpAddr::is_ipv4) {
+    if vips(decided).any(IpAddr::is_ipv4) {
         let with_clients = decided.arrivals.iter().filter(|(_, clients)| clients.iter().any(IpAddr::is_ipv4));
         names.extend(with_clients.map(|(name, _)| name.clone()));
     }
@@ -89,7 +107,22 @@ mod tests {
             };
             let mut decided = step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
             change(&mut decided, &mut view.interfaces);
-            assert_eq!(forwarding_sysctls(&decided, &decided.report, &view.interfaces), expected, "{name}");
+            let found = disabled_forwarding(&decided, &decided.report, &view.interfaces, |path| path != IP_FORWARD);
+            assert_eq!(found, expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn owner_and_other_nodes_name_the_global_sysctl_if_it_is_off() {
+        for node in 0..3 {
+            let view = LocalView {
+                interfaces: interfaces(node),
+                candidates: (0..3).map(node_name).collect(),
+                kube_proxy: Some(true),
+                ..LocalView::new(node_name(node))
+            };
+            let decided = step(&site(3, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
+            assert_eq!(disabled_forwarding(&decided, &decided.report, &view.interfaces, |_| true), [IP_FORWARD]);
         }
     }
 }

@@ -66,7 +66,7 @@ pub use drain::{Drain, drain};
 pub use forwarding::{blocked_paths, other_proxy};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
 pub use inputs::{Objects, without_pod_interfaces};
-pub use ip_forwarding::forwarding_sysctls;
+pub use ip_forwarding::disabled_forwarding;
 pub use ironlb_model::ExcludeLabel;
 pub use local_view::{Established, LocalView, ProxyAnswer, ProxyProbe};
 pub use memory::Memory;

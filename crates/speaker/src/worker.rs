@@ -4,7 +4,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ironlb_announce::{BadReturnPath, KernelPaths, Objects, Snapshot, forwarding_sysctls};
+use ironlb_announce::{BadReturnPath, KernelPaths, Objects, Snapshot, disabled_forwarding};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
@@ -297,9 +297,9 @@ impl Worker {
     /// True if the warning has changed.
     fn check_ip_forwarding(&mut self) -> bool {
         let Some(decision) = &self.decision else { return false };
-        let mut disabled =
-            forwarding_sysctls(&decision.step.announcements, &decision.report.shared, &decision.interfaces);
-        disabled.retain(|path| return_path::read_sysctl(path) == Some(0));
+        let is_off = |path: &str| return_path::read_sysctl(path) == Some(0);
+        let disabled =
+            disabled_forwarding(&decision.step.announcements, &decision.report.shared, &decision.interfaces, is_off);
         let found = (!disabled.is_empty()).then(|| disabled.join(", "));
         if found.as_ref() == self.disabled_forwarding.as_ref().map(|(known, _)| known) {
             return false;
