@@ -16,7 +16,10 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         // A report lists only interfaces with ARP, so neither `lo` nor the dummy interfaces of IPVS and kube-router.
         for interface in &report.interfaces {
             for prefix in interface.prefixes.iter().filter(|prefix| of_services.contains(&prefix.addr())) {
-                let message = format!("{} has {prefix}; {}", interface.name, advice(interface, prefix, &of_services));
+                // A tenant can request a node's own address, but ironlb does not assign it.
+                let is_leftover =
+                    is_assigned(snapshot, prefix.addr()) && is_additional(interface, prefix, &of_services);
+                let message = format!("{} has {prefix}; {}", interface.name, advice(interface, prefix, is_leftover));
                 found.add(Reason::AddressOnInterface, ObjectRef::Node(report.node.clone()), message);
             }
         }
@@ -52,16 +55,24 @@ fn addresses_of_services(snapshot: &Snapshot) -> BTreeSet<IpAddr> {
     addresses
 }
 
+fn is_assigned(snapshot: &Snapshot, address: IpAddr) -> bool {
+    snapshot.services.values().any(|service| service.addresses().any(|own| own == address))
+}
+
 /// Load balancers add a single address beside the node's own. Any other address may be one that the node needs.
-fn advice(interface: &ReportedInterface, prefix: &Prefix, of_services: &BTreeSet<IpAddr>) -> String {
-    const MOVE_SERVICE: &str = "add it to spec.exclude of the Eip, and give the Service another address";
+fn is_additional(interface: &ReportedInterface, prefix: &Prefix, of_services: &BTreeSet<IpAddr>) -> bool {
     let mut of_family = interface.prefixes.iter().filter(|other| other.addr().is_ipv4() == prefix.addr().is_ipv4());
-    if is_subnet(prefix) || of_family.all(|other| of_services.contains(&other.addr())) {
-        return format!("this may be the node's own address; if so, {MOVE_SERVICE}");
+    !is_subnet(prefix) && of_family.any(|other| !of_services.contains(&other.addr()))
+}
+
+fn advice(interface: &ReportedInterface, prefix: &Prefix, is_leftover: bool) -> String {
+    const MOVE_SERVICE: &str = "add it to spec.exclude of the Eip, and give the Service another address";
+    if !is_leftover {
+        return format!("this may be the node's own address; if so, {MOVE_SERVICE}; if not, find what has added it");
     }
     format!(
-        "if a former load balancer has left it there, run `ip address delete {prefix} dev {}` on the node; if the \
-         node or the API server uses it, {MOVE_SERVICE}",
+        "if the node or the API server uses it, {MOVE_SERVICE}; if a former load balancer has left it there, run `ip \
+         address delete {prefix} dev {}` on the node",
         interface.name
     )
 }

@@ -3,8 +3,8 @@ use super::*;
 fn with_prefixes(prefixes: &[&str], more: &Value) -> ClusterFacts {
     let second = json!({"name": "eth1", "up": true, "prefixes": prefixes});
     let interfaces = json!([healthy()["Speaker n1"]["status"]["interfaces"][0], second]);
-    let mut patch = json!({"Speaker n1": {"status": {"interfaces": interfaces}}});
-    merge(&mut patch, more);
+    let mut patch = more.clone();
+    patch["Speaker n1"] = json!({"status": {"interfaces": interfaces}});
     facts(&patch)
 }
 
@@ -19,6 +19,10 @@ fn only_a_single_address_beside_another_gets_the_command_that_deletes_it() {
         assert_eq!(names(&facts), "Warning AddressOnInterface");
         assert_eq!(examine(&facts).json().to_string().contains("ip address delete"), has_command, "{prefixes:?}");
     }
+
+    let requested = json!({"Service web": null, "Service far": {"spec": {"loadBalancerIP": "192.0.2.100"}}});
+    let text = examine(&with_prefixes(&["192.0.2.9/24", "192.0.2.100/32"], &requested)).json().to_string();
+    assert!(text.contains("AddressOnInterface") && !text.contains("ip address delete"), "{text}");
 }
 
 #[test]
