@@ -180,7 +180,7 @@ impl fmt::Display for NotShared {
             }
             Self::Limited { eip, .. } => write!(
                 f,
-                "the sharing key applies only within this namespace; to share with another namespace, set spec.sharing \
+                "no address of this namespace has the sharing key; to share with another namespace, set spec.sharing \
                  of Eip {eip} to Cluster"
             ),
         }
