@@ -60,6 +60,11 @@ fn a_migration_from_metallb_has_errors_only_before_step_3_and_for_real_faults() 
         (json!({"Eip lan": null, "Eip routed": null}), "Error OtherLoadBalancer, Warning NoEip", "step by step"),
         (json!({}), "Warning OtherLoadBalancer", "hand over (step 4)"),
         (json!({"Eip lan": null}), "Error OtherLoadBalancer, Warning OtherLoadBalancer", "Service shop/web"),
+        (
+            with_session(&json!({"state": "IDLE", "bfd": null})),
+            "Error BgpSessionDown, Warning OtherLoadBalancer",
+            "change nothing",
+        ),
     ] {
         (patch["Service web"], patch["Service far"]) = (foreign.clone(), foreign.clone());
         let mut facts = facts(&patch);

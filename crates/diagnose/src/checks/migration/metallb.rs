@@ -15,6 +15,9 @@ const HAND_OVER: &str = "ironlb waits for the hand-over, and MetalLB still annou
     docs/migration-from-metallb.md, which stops MetalLB's controller, and review any other findings. Then hand over \
     (step 4).";
 
+const SESSION_IN_USE: &str = "If MetalLB has a session from this node to the same router, change nothing: ironlb gets \
+    it in step 5 of docs/migration-from-metallb.md. The following applies only to other sessions.";
+
 const DELETE_PODS: &str = "ironlb has taken over. Delete MetalLB's remaining pods one at a time (step 5 of \
     docs/migration-from-metallb.md).";
 
@@ -50,5 +53,9 @@ fn before_hand_over(snapshot: &Snapshot, metallb: &OtherLoadBalancer, found: &mu
     if has_pools {
         found.0.retain(|finding| finding.reason != Reason::OtherLoadBalancer || still_errors.contains(&finding.object));
         found.0.push(warning(Reason::OtherLoadBalancer, &metallb.to_string(), "", HAND_OVER));
+        // The sessions of a pilot do not wait. If they are down, its addresses have no route, so the error stays.
+        for finding in found.0.iter_mut().filter(|finding| finding.reason == Reason::BgpSessionDown) {
+            finding.fix = format!("{SESSION_IN_USE} {}", finding.fix);
+        }
     }
 }
