@@ -105,8 +105,8 @@ impl Installation {
         // ironlb's controller finds MetalLB with the same function.
         if serde_json::from_value(root.value.clone()).is_ok_and(|object| daemon_set(&object).is_none()) {
             root.report_info(
-                "ironlb does not recognize this name and will not wait for MetalLB: stop MetalLB's controller before \
-                 you apply the Eips",
+                "ironlb does not recognize this name and will not wait for MetalLB: stop both controllers before you \
+                 apply the Eips (docs/migration-from-metallb.md#a-daemonset-with-another-name)",
             );
         }
     }
