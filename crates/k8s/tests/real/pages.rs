@@ -14,7 +14,7 @@ use crate::{alone, with_crds};
 
 const PLACES: [&str; 4] = ["README.md", "charts", "docs", "examples"];
 
-/// The only YAML without a `kind` that is not chart values.
+/// This YAML has no `kind`, and no chart values either.
 const K3S_CONFIGURATION: &str = "disable:\n  - servicelb";
 
 /// Collects the Markdown files at or below a path.
@@ -63,6 +63,10 @@ fn check_document(server: &ApiServer, yaml: &str) -> Result<()> {
         ensure!(issues.is_empty(), "{issues:?}");
     }
     match document["kind"].as_str() {
+        // The Chart.yaml and the values of a wrapper chart, and a kustomization.yaml.
+        None if document["dependencies"].is_array() => Ok(()),
+        None if document["ironlb"].is_object() => check_values(server, &document["ironlb"]),
+        None if document["helmCharts"].is_array() => check_values(server, &document["helmCharts"][0]["valuesInline"]),
         None => check_values(server, &document),
         // The server lacks the CRDs of Argo CD, Flux and Gateway API, so only our values in these kinds are checked.
         Some("Application") => check_values(server, &document["spec"]["source"]["helm"]["valuesObject"]),
