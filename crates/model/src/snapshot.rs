@@ -8,8 +8,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BgpConf, BgpPeer, Eip, EipName, Endpoints, EndpointsMap, Issue, Namespace, NamespaceName, Node, NodeName,
-    OtherLoadBalancer, Policy, Replaced, Reported, Service, ServiceId, Settings, SpeakerReport,
+    BgpConf, BgpPeer, Eip, EipName, EndpointsMap, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
+    Policy, Reported, Service, ServiceId, Settings, SpeakerReport,
 };
 
 /// The cluster at one moment, as the watches show it.
@@ -110,19 +110,11 @@ impl<R> Snapshot<R> {
     }
 }
 
-impl<R: Clone + Eq> Snapshot<R> {
+impl<R: Clone> Snapshot<R> {
     /// The same objects with other endpoints.
     #[must_use]
     pub fn with_endpoints(&self, endpoints: EndpointsMap) -> Self {
         Self { endpoints, ..self.clone() }
-    }
-
-    /// The endpoints that were replaced since the `old` snapshot. `None` if the snapshots differ in more than that.
-    #[must_use]
-    pub fn replaced_endpoints<'a>(&'a self, old: &'a Self) -> Option<Vec<Replaced<'a, Endpoints>>> {
-        // Unchanged objects share their allocation, so this comparison reads only keys and pointers.
-        let is_rest_equal = self.with_endpoints(old.endpoints.clone()) == *old;
-        if is_rest_equal { self.endpoints.replaced_since(&old.endpoints) } else { None }
     }
 }
 

@@ -1,34 +1,35 @@
 //! The snapshot that a speaker keeps on its node. The next speaker uses it if the API server does not answer.
 //!
 //! ```text
-//! "ironlb snapshot\n" | format, version of ironlb | contents, time | new endpoints, time | new endpoints, time | ...
+//! "ironlb snapshot\n" | format, version of ironlb | contents, time
 //! ```
 //!
-//! Each record ends with its checksum: 8 bytes, little endian. New endpoints are appended, because pods change all day.
+//! Each record ends with its checksum: 8 bytes, little endian.
 //!
 //! A record is `postcard`, which has no names of fields. So only the version that wrote a file can read it. That is
 //! enough: the file is for a restart without the API server, and no upgrade happens without one.
-
-mod file;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 
 use ironlb_announce::Snapshot;
-use ironlb_model::{Endpoints, Password, ServiceId, Settings, Timestamp, fnv, seeded_fnv};
+use ironlb_model::{Password, Settings, Timestamp, fnv, seeded_fnv};
 use ironlb_telemetry::fields;
-use postcard::ser_flavors::Flavor;
+use postcard::ser_flavors::{Flavor, Size};
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
-pub(crate) use self::file::SnapshotFile;
 use crate::state_directory::{SNAPSHOT, StateDirectory};
 
 const MAGIC: &[u8] = b"ironlb snapshot\n";
 
 /// Grows when the header changes.
 const FORMAT: u32 = 5;
+
+/// A larger snapshot is not kept, because tenants choose its size, and containers need room in `/run` to start. Chosen:
+/// eight times the size with 10,000 Services.
+const MAX_MIB: usize = 32;
 
 /// Why a file is not used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,8 +46,6 @@ struct Header<'a> {
     format: u32,
     version: &'a str,
 }
-
-type NewEndpoints = Vec<(ServiceId, Arc<Endpoints>)>;
 
 /// A snapshot, and what else a speaker needs without the API server.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -108,14 +107,21 @@ impl KeptSnapshot {
         self.passwords.get(&(secret.to_owned(), key.to_owned())).map(|password| password.as_str().into())
     }
 
-    /// `None` if the snapshots differ in more than replaced endpoints.
-    fn new_endpoints_since(&self, old: &Self) -> Option<NewEndpoints> {
-        let Self { objects, passwords, last_contact } = self;
-        if (passwords, last_contact) != (&old.passwords, &old.last_contact) {
-            return None;
+    /// Replaces the file. Only a speaker of the same commit reads it.
+    ///
+    /// Fails if the directory is missing, full or read-only. The file then still has an older snapshot. Also fails if
+    /// the snapshot is too large, and then removes the file.
+    pub(crate) fn save(&self, directory: &StateDirectory, commit: &str, now: Timestamp) -> io::Result<()> {
+        let size = postcard::serialize_with_flavor(self, Size::default()).map_err(io::Error::other)?;
+        if size > MAX_MIB << 20 {
+            // An old or partial snapshot would make the next speaker announce the wrong addresses.
+            directory.remove(SNAPSHOT)?;
+            return Err(io::Error::other(format!(
+                "the snapshot is larger than {MAX_MIB} MiB and is not kept, so this speaker cannot restart while the API \
+                 server is down; look for very large Services and EndpointSlices"
+            )));
         }
-        let replaced = objects.replaced_endpoints(&old.objects)?;
-        Some(replaced.into_iter().map(|one| (one.id.clone(), Arc::clone(one.new))).collect())
+        directory.write(SNAPSHOT, |file| self.write(&crate::version(commit), now, file))
     }
 
     fn write(&self, version: &str, now: Timestamp, out: &mut impl Write) -> io::Result<()> {
@@ -132,15 +138,7 @@ impl KeptSnapshot {
             return Err(Unusable::OtherVersion(header.version.to_owned()));
         }
 
-        let (mut kept, mut written_at): (Self, Timestamp) = take_record(&mut rest).ok_or(Unusable::Damaged)?;
-        // A speaker can be killed while it appends. The earlier records are then a complete, older snapshot.
-        while let Some((new, appended_at)) = take_record::<(NewEndpoints, Timestamp)>(&mut rest) {
-            for (id, endpoints) in new {
-                Arc::make_mut(&mut kept.objects).endpoints.insert(id, endpoints);
-            }
-            written_at = appended_at;
-        }
-
+        let (kept, written_at): (Self, Timestamp) = take_record(&mut rest).ok_or(Unusable::Damaged)?;
         // The speaker may have lost the API server at any time after the write.
         Ok(Self { last_contact: kept.last_contact.or(Some(written_at)), ..kept })
     }

@@ -20,7 +20,7 @@ use tracing::{info, warn};
 
 use crate::args::Args;
 use crate::bgp::BgpSessions;
-use crate::kept_snapshot::{KeptSnapshot, SnapshotFile};
+use crate::kept_snapshot::KeptSnapshot;
 use crate::kube_proxy::KubeProxy;
 use crate::metrics::SpeakerMetrics;
 use crate::rules::NodeRules;
@@ -125,7 +125,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
             writer,
             stores: Arc::clone(&stores),
             state: state.clone(),
-            snapshot_file: Arc::new(SnapshotFile::new(commit).into()),
+            commit,
         }),
         lease,
         node,

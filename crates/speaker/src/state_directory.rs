@@ -14,7 +14,6 @@
 //! | `hand-over.sock` | the active speaker's socket for requests to hand over |
 //!
 //! A new file is written under another name and then renamed, so a reader sees the old or the new file, never a part.
-//! Only `snapshot` also gets appended records, and its reader ignores an incomplete one.
 //! Files are not synced to disk, because they are only valid until the next boot. Only their owner can read them,
 //! because they hold keys and passwords.
 
@@ -97,19 +96,18 @@ impl StateDirectory {
         }
     }
 
-    /// Readers see the old or the new file, never a part. Returns the new file, open at its end.
+    /// Readers see the old or the new file, never a part.
     pub(crate) fn write(
         &self,
         name: &str,
         content: impl FnOnce(&mut BufWriter<fs::File>) -> io::Result<()>,
-    ) -> io::Result<fs::File> {
+    ) -> io::Result<()> {
         let aside = self.file(&format!("{name}.new"));
         let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&aside)?;
         let mut file = BufWriter::new(file);
         let written = content(&mut file).and_then(|()| {
-            let file = file.into_inner()?;
-            fs::rename(&aside, self.file(name))?;
-            Ok(file)
+            file.flush()?;
+            fs::rename(&aside, self.file(name))
         });
         if written.is_err() {
             // The part may fill `/run`, and then no container starts. The caller needs the first error.

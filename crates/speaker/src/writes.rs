@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_host::{Backoff, clock};
@@ -14,7 +14,7 @@ use ironlb_telemetry::fields;
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
-use crate::kept_snapshot::{KeptSnapshot, SnapshotFile};
+use crate::kept_snapshot::KeptSnapshot;
 use crate::state_directory::{CLAIMS, KEYS, SNAPSHOT, StateDirectory};
 use crate::status::{SpeakerFacts, summary_status};
 
@@ -156,7 +156,8 @@ pub(crate) struct Places {
     pub(crate) writer: Writer,
     pub(crate) stores: Arc<Stores>,
     pub(crate) state: Option<StateDirectory>,
-    pub(crate) snapshot_file: Arc<Mutex<SnapshotFile>>,
+    /// The commit of this build, for the header of the snapshot.
+    pub(crate) commit: &'static str,
 }
 
 #[derive(Debug)]
@@ -247,17 +248,14 @@ impl Places {
             Content::Claims(claims) => self.write_text(CLAIMS, move || claims.encode()).await,
             Content::Keys(keys) => self.write_text(KEYS, move || HelloKey::text_of(&keys)).await,
             Content::Snapshot(kept) => {
-                let file = Arc::clone(&self.snapshot_file);
-                self.write_file(SNAPSHOT, move |state| {
-                    file.lock().unwrap_or_else(PoisonError::into_inner).save(state, kept, clock::now())
-                })
-                .await
+                let commit = self.commit;
+                self.write_file(SNAPSHOT, move |state| kept.save(state, commit, clock::now())).await
             }
         }
     }
 
     async fn write_text(&self, name: &'static str, text: impl FnOnce() -> String + Send + 'static) -> Written {
-        self.write_file(name, move |state| state.write(name, |file| file.write_all(text().as_bytes())).map(drop)).await
+        self.write_file(name, move |state| state.write(name, |file| file.write_all(text().as_bytes()))).await
     }
 
     async fn write_file(

@@ -1,6 +1,7 @@
 use ironlb_model::{
-    BgpPeer, Chain, Disposition, DrainCause, Endpoint, IngressAddress, IpFamily, MatchOption, Pattern, Peering, Policy,
-    PrefixRange, RouteAction, RouteCondition, Selector, SetOption, Statement, TrafficPolicy,
+    BgpPeer, Chain, Disposition, DrainCause, Endpoint, Endpoints, IngressAddress, IpFamily, MatchOption, Pattern,
+    Peering, Policy, PrefixRange, RouteAction, RouteCondition, Selector, ServiceId, SetOption, Statement,
+    TrafficPolicy,
 };
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -123,109 +124,23 @@ proptest! {
     }
 }
 
-/// A speaker with 100 Services and its state directory.
-struct Saver {
-    directory: StateDirectory,
-    file: SnapshotFile,
-    kept: KeptSnapshot,
-    now: Timestamp,
-}
-
-impl Saver {
-    fn new(temp: &TempDir) -> Self {
-        Self {
-            directory: StateDirectory::open_on(temp.path(), "boot").unwrap(),
-            file: SnapshotFile::new("abc"),
-            kept: KeptSnapshot { last_contact: None, ..kept(3, 100, 7) },
-            now: WRITTEN_AT,
-        }
-    }
-
-    /// Saves other pods of one Service, checks what the next speaker reads, and returns the file.
-    fn save_pods(&mut self, number: u32) -> Vec<u8> {
-        site::put_endpoints(Arc::make_mut(&mut self.kept.objects), &format!("s{}", number % 100), &[number % 3]);
-        self.now = self.now + std::time::Duration::from_secs(5);
-        self.file.save(&self.directory, Arc::new(self.kept.clone()), self.now).unwrap();
-
-        let read = KeptSnapshot::load(&self.directory, "abc").unwrap();
-        assert_eq!(read, KeptSnapshot { last_contact: self.kept.last_contact.or(Some(self.now)), ..self.kept.clone() });
-        self.directory.read(SNAPSHOT).unwrap().unwrap()
-    }
-}
-
-#[test]
-fn new_pods_are_appended_and_the_file_stays_small() {
-    let temp = TempDir::new();
-    let mut saver = Saver::new(&temp);
-    let files: Vec<Vec<u8>> = (0..400).map(|number| saver.save_pods(number)).collect();
-    let rewrites = files.windows(2).filter(|pair| !pair[1].starts_with(&pair[0])).count();
-    assert!((1..10).contains(&rewrites), "{rewrites}");
-    assert!(files.iter().all(|file| file.len() < files[0].len() * 4 / 3));
-}
-
-#[test]
-fn other_changes_of_the_snapshot_or_of_its_file_are_not_lost() {
-    let changes: [fn(&mut Saver); 8] = [
-        |saver| site::edit_node(Arc::make_mut(&mut saver.kept.objects), 1, |node| node.cordoned = true),
-        |saver| Arc::make_mut(&mut saver.kept.objects).endpoints.remove(&ServiceId::new("default", "s99")),
-        |saver| saver.kept.passwords.clear(),
-        |saver| saver.kept.last_contact = Some(WRITTEN_AT),
-        |saver| saver.directory.remove(SNAPSHOT).unwrap(),
-        |saver| std::fs::write(saver.directory.file(SNAPSHOT), "short").unwrap(),
-        // Other bytes of the same length. The test sets the time, because the clock for files is coarse.
-        |saver| {
-            let mut file = std::fs::File::options().write(true).open(saver.directory.file(SNAPSHOT)).unwrap();
-            file.write_all(b"other").unwrap();
-            file.set_modified(std::time::UNIX_EPOCH).unwrap();
-        },
-        // Another speaker of this node writes a file of the same length.
-        |saver| {
-            let same = saver.directory.read(SNAPSHOT).unwrap().unwrap();
-            saver.directory.write(SNAPSHOT, |file| file.write_all(&same)).unwrap();
-        },
-    ];
-    for change in changes {
-        let temp = TempDir::new();
-        let mut saver = Saver::new(&temp);
-        saver.save_pods(0);
-        change(&mut saver);
-        saver.save_pods(1);
-    }
-}
-
-#[test]
-fn incomplete_or_damaged_endpoints_leave_the_snapshot_before_them() {
-    let temp = TempDir::new();
-    let mut saver = Saver::new(&temp);
-    let [_, before, after, last] = [0, 1, 2, 3].map(|number| saver.save_pods(number));
-    assert!(after.starts_with(&before) && last.starts_with(&after));
-
-    let version = crate::version("abc");
-    let expected = KeptSnapshot::read(&version, &before);
-    for place in before.len()..after.len() {
-        let mut damaged = last.clone();
-        damaged[place] ^= 1;
-        assert_eq!(KeptSnapshot::read(&version, &damaged), expected);
-        assert_eq!(KeptSnapshot::read(&version, &after[..place]), expected);
-    }
-}
-
 #[test]
 fn huge_snapshot_leaves_no_file_until_it_has_shrunk() {
     let temp = TempDir::new();
-    let mut saver = Saver::new(&temp);
-    saver.save_pods(0);
+    let directory = StateDirectory::open_on(temp.path(), "boot").unwrap();
+    let small = kept(3, 100, 7);
+    small.save(&directory, "abc", WRITTEN_AT).unwrap();
 
-    let mut huge = saver.kept.clone();
+    let mut huge = small.clone();
     let endpoint = Endpoint { node: Some("n".repeat(33 << 20).as_str().into()), ..site::endpoint(0, 0) };
     let endpoints = Arc::new(Endpoints::new(vec![endpoint]));
     Arc::make_mut(&mut huge.objects).endpoints.insert(ServiceId::new("default", "s0"), endpoints);
-    assert!(huge.new_endpoints_since(&saver.kept).is_some(), "the limit must also apply to an appended record");
-    let error = saver.file.save(&saver.directory, Arc::new(huge), saver.now).unwrap_err();
+    let error = huge.save(&directory, "abc", WRITTEN_AT).unwrap_err();
     assert!(error.to_string().contains("larger than 32 MiB"), "{error}");
-    assert_eq!(saver.directory.read(SNAPSHOT).unwrap(), None);
+    assert_eq!(directory.read(SNAPSHOT).unwrap(), None);
 
-    saver.save_pods(1);
+    small.save(&directory, "abc", WRITTEN_AT).unwrap();
+    assert_eq!(KeptSnapshot::load(&directory, "abc"), Some(small));
 }
 
 #[test]
