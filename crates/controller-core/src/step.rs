@@ -62,9 +62,8 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
 
     memory.report_openelb(snapshot);
     let mut due = DueWrites { snapshot, memory, now, actions: Vec::new(), wake: None, failed: BTreeSet::new() };
-    let mut has_more = false;
     if !only_observes {
-        has_more = due.add_service_writes(&plan);
+        due.add_service_writes(&plan);
         due.add_eip_writes(&plan, &overlay);
         due.add_bgp_conf_writes();
         due.add_bgp_peer_writes();
@@ -72,12 +71,8 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
         due.update_memory(&plan);
     }
 
-    if has_more {
-        due.wake_at(Some(now));
-    } else {
-        // Events come last: a Service that waits for an address is more urgent.
-        due.add_events();
-    }
+    // Also while more patches are due, because only the caller's queue limits the number of waiting Events.
+    due.add_events();
 
     let DueWrites { actions, wake, .. } = due;
     Step { actions, next_wake: wake, relist_after: memory.relist_after(), plan, overlay, only_observes }
@@ -111,8 +106,8 @@ struct DueWrites<'a> {
 }
 
 impl DueWrites<'_> {
-    /// Adds the most urgent patches of Services. Returns true if more are due than one round makes.
-    fn add_service_writes(&mut self, plan: &Plan) -> bool {
+    /// Adds the most urgent patches of Services. If more are due, the next round is due at once.
+    fn add_service_writes(&mut self, plan: &Plan) {
         let announcers = Announcers::new(self.snapshot);
         let mut due: BTreeMap<Urgency<'_>, DueService<'_>> = BTreeMap::new();
         let awaited = std::mem::take(&mut self.memory.awaited_reports);
@@ -141,7 +136,9 @@ impl DueWrites<'_> {
         for write in due.into_values() {
             self.add_service_write(write);
         }
-        has_more
+        if has_more {
+            self.wake_at(Some(self.now));
+        }
     }
 
     /// `None` if the Service needs no write, or if the write must wait. The end of a wait starts a new round.

@@ -64,6 +64,19 @@ fn addresses_come_first_beginning_with_the_oldest_service() {
 }
 
 #[test]
+fn events_do_not_pile_up_while_more_writes_are_due() {
+    let services: Vec<_> = (0..600).map(|n| service(&format!("n/s{n}"))).collect();
+    let snapshot = snapshot(&[eip("a", "10.0.0.0/16").default_eip()], &services);
+    let mut memory = memory();
+    let first = step(&snapshot, &mut memory, seconds(1));
+    all_written(&first, &mut memory, 2, seconds(2));
+
+    let second = step(&snapshot, &mut memory, seconds(2));
+    assert_eq!(second.next_wake, Some(seconds(2)), "more writes are due");
+    assert_eq!(categories(&second), [vec!["PatchService"; 256], vec!["Emit"; 2 * 256]].concat());
+}
+
+#[test]
 fn writes_are_returned_in_parts_with_the_most_urgent_first() {
     // Younger Services have names that sort first. So the order by age differs from the order by name.
     let newcomers = (0..400).map(|n| service(&format!("n/s{:04}", 399 - n)).created(n));
@@ -83,8 +96,7 @@ fn writes_are_returned_in_parts_with_the_most_urgent_first() {
     assert_eq!(ids(&first), want(0..256).collect::<Vec<_>>());
     assert_eq!(first.next_wake, Some(seconds(1)), "more writes are due");
     all_written(&first, &mut memory, 2, seconds(2));
-    // An older Service is created late. A patch with an address comes before a patch with only conditions. Events wait
-    // until all patches are sent.
+    // An older Service is created late. A patch with an address comes before a patch with only conditions.
     let newcomer = service("n/late").created(0);
     snapshot.services.insert(newcomer.id.clone(), Arc::new(newcomer));
     let second = step(&snapshot, &mut memory, seconds(2));
