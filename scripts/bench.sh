@@ -13,12 +13,14 @@ row() {
         'BEGIN { printf "%s\t%s %s\t%s %s\t%s\n", what, measured, unit, limit, unit, (measured + 0 <= limit) ? "ok" : "OVER" }' \
         >>"$IRONLB_BENCH_TABLE"
 }
-# Always both packages, because cargo builds dependencies again for each other set of packages.
-bench() { scripts/with-lab.sh cargo bench --quiet --locked --package ironlb-bench --package ironlb-e2e --bench "$1" -- "${@:2}"; }
-example() { cargo run --quiet --locked --release --package "$1" --example "$2" -- "${@:3}"; }
+# Always the same packages and profile, because cargo builds the dependencies again for each other combination.
+build=(--locked --profile bench --package=ironlb-{bench,e2e,announce,layer2,nftables})
+bench() { scripts/with-lab.sh cargo bench --quiet "${build[@]}" --bench "$1" -- "${@:2}"; }
+example() { "$target/release/examples/$1" "${@:2}"; }
 
 # The benchmarks measure the released build.
 scripts/images.sh release image/bench ironlb backend pause
+cargo build "${build[@]}" --example={timing,arp_latency,cost}
 
 # Takes all slots of `tests/lab/src/slots.rs`, so that no lab site runs during a measurement.
 slots=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/sites/slots
@@ -47,18 +49,18 @@ while read -r services nodes policy unowned owned; do
         if [[ $value == *ms ]]; then value=${value%ms}; else value=$(awk -v us="${value//[^0-9.]/}" 'BEGIN { print us / 1000 }'); fi
         row "the speaker's decision, 10,000 Services, 100 nodes, $policy, ${pair%%:*}" "$value" ms 45
     done
-done < <(example ironlb-announce timing | tee >(cat >&2))
+done < <(example timing | tee >(cat >&2))
 
 # ARP and NDP answers, compared with the kernel's on the same link, in their own network namespace. Needs root.
 if ((EUID == 0)); then
     field() { sed -n "s/.*$1=\([0-9.]*\).*/\1/p" <<<"$answer"; }
     while read -r protocol family; do
-        answer=$(example ironlb-layer2 arp_latency --family "$family" </dev/null | tee >(cat >&2) | tail -n 1)
+        answer=$(example arp_latency --family "$family" </dev/null | tee >(cat >&2) | tail -n 1)
         row "$protocol answers at 1,000/s, p50 against the kernel" "$(field ratio_p50)" x 10
-        answer=$(example ironlb-layer2 arp_latency --family "$family" --busy "$(nproc)" </dev/null | tee >(cat >&2) | tail -n 1)
+        answer=$(example arp_latency --family "$family" --busy "$(nproc)" </dev/null | tee >(cat >&2) | tail -n 1)
         row "$protocol answers at 1,000/s, p99 with every core busy" "$(field vip_p99_us)" us 1000
     done <<<$'ARP 4\nNDP 6'
-    answer=$(example ironlb-nftables cost </dev/null | tee >(cat >&2) | tail -n 1)
+    answer=$(example cost </dev/null | tee >(cat >&2) | tail -n 1)
     row 'nftables rules for 10,000 addresses, loss of the connection rate' "$(field rate_loss)" % 12
     row 'a stray ACK in a ring of three nodes, CPU time against no rules' "$(field ack_ratio)" x 3
     # BGP and BFD, compared with Debian's BIRD and GoBGP.
