@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::names::{annotation, condition};
@@ -121,7 +122,9 @@ async fn ipvs(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
     owner::wait_for_condition(cluster, "StrictArpDisabled", &[]).await?;
     move_to_guest(ns).await?;
     owner::stays_with(cluster, VIP, cluster.site.node(2)).await?;
-    clients_are_served(ns).await?;
+    for vip in VIPS {
+        request_ten_pages(ns, vip, PATIENCE).await.context("the first requests through IPVS")?;
+    }
     let services = guest.run("cat /proc/net/ip_vs").await?;
     ensure!(services.contains(&format!("{:08X}:0050", VIP.to_bits())), "IPVS does not have the vip: {services}");
     nothing_is_reported(ns).await?;
@@ -372,7 +375,7 @@ async fn add_addresses(guest: &Guest, link: &str) -> Result<()> {
     guest.run(&addresses).await.map(drop)
 }
 
-/// Starts or restarts kube-proxy.
+/// Starts or restarts kube-proxy, and waits for its rules of both IP families.
 async fn start_proxy(guest: &Guest, mode: &str, strict_arp: bool) -> Result<()> {
     let config = json!({
         "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
@@ -385,7 +388,10 @@ async fn start_proxy(guest: &Guest, mode: &str, strict_arp: bool) -> Result<()> 
     });
     guest.run(&format!("echo '{config}' >/run/config.conf")).await?;
     guest.restart("kube-proxy", "$IRONLB_LAB_BIN/kube-proxy --config /run/config.conf").await?;
-    let has_rules = "until curl -sf http://127.0.0.1:10249/metrics | grep '^kubeproxy_sync_proxy_rules_last_timestamp.* [1-9]'; \
+    // kube-proxy writes the rules of IPv6 after those of IPv4, and IPVS needs over 20 s for each under emulation. In
+    // between, IPVS forwards IPv6 connections without masquerading them, so they hang.
+    let has_rules = "until curl -sf http://127.0.0.1:10249/metrics \
+                     | grep -c '^kubeproxy_sync_proxy_rules_last_timestamp.* [1-9]' | grep -x 2; \
                      do kill -0 $(</run/kube-proxy.pid) || exit; sleep 3; done";
     guest.run(has_rules).await.map(drop)
 }
@@ -437,13 +443,21 @@ async fn client_sends_to(ns: &TestNamespace<'_>, mac: &str) -> Result<()> {
 /// Waits until the client gets ten answers in a row from each of [`VIPS`]. The clients of other tests connect too often
 /// for the guest.
 async fn clients_are_served(ns: &TestNamespace<'_>) -> Result<()> {
-    let client = ns.cluster().site.netns(CLIENT);
     for vip in VIPS {
-        let pages = format!("http://{}/?[1-10]", SocketAddr::new(vip, 80));
-        let curl = ["curl", "-sSf", "--fail-early", "--max-time", "30", "--header", "Connection: close", &pages];
-        wait_for(PATIENCE, &format!("answers of {vip}"), || async { client.exec(&curl).await.map(Some) }).await?;
+        wait_for(PATIENCE, &format!("answers of {vip}"), || async {
+            request_ten_pages(ns, vip, Duration::from_secs(30)).await.map(Some)
+        })
+        .await?;
     }
     Ok(())
+}
+
+/// Each request has its own connection and timeout.
+async fn request_ten_pages(ns: &TestNamespace<'_>, vip: IpAddr, timeout: Duration) -> Result<()> {
+    let pages = format!("http://{}/?[1-10]", SocketAddr::new(vip, 80));
+    let seconds = timeout.as_secs().to_string();
+    let curl = ["curl", "-sSf", "--fail-early", "--max-time", &seconds, "--header", "Connection: close", &pages];
+    ns.cluster().site.netns(CLIENT).exec(&curl).await.map(drop)
 }
 
 /// Waits until the Service is announced and no Speaker has a warning. Fails at once if a speaker took a node for a
