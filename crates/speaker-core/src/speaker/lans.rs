@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Announcements, Snapshot, WithholdCause};
 use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
-use ironlb_model::{Candidacy, Interface, InterfaceName, MacAddr, NodeName, Prefix, Taken};
+use ironlb_model::{Candidacy, Interface, InterfaceName, MacAddr, NodeName, Prefix, ReportedConflict, Taken};
 
 use super::{Lifecycle, Speaker};
 use crate::{Event, HandOver, Output};
@@ -92,6 +92,12 @@ impl Speaker {
             self.outputs.push_back(Output::Event(Event::Conflict(interface.clone(), vip, host)));
         }
         self.schedule_decision();
+    }
+
+    /// A node whose network has restarted can claim a vip before its report lists its MAC address again. That conflict
+    /// ends with the next report.
+    pub(super) fn conflicts_with_other_hosts(&self) -> Vec<ReportedConflict> {
+        self.conflicts.counted().into_iter().filter(|conflict| self.node_with(conflict.mac).is_none()).collect()
     }
 
     /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a

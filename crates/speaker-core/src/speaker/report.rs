@@ -61,7 +61,7 @@ impl Speaker {
             epochs,
             lans: lans.collect(),
             key_id: self.keys.newest_id().map(str::to_owned),
-            conflicts: self.conflicts.counted(),
+            conflicts: self.conflicts_with_other_hosts(),
             ..std::mem::take(&mut decided.report)
         };
 

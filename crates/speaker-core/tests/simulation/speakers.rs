@@ -276,6 +276,27 @@ fn a_vip_is_defended_once_in_ten_seconds() {
 }
 
 #[test]
+fn a_conflict_ends_when_a_node_reports_the_mac_address() {
+    let mut site = site(2, 1);
+    let mut lan = Lan::new(2, Timing::default(), &site);
+    lan.run(Duration::from_secs(3), |_| {});
+    let of_node = MacAddr([0x22; 6]);
+    for source in [of_node, OTHER_HOST] {
+        lan.speakers[0].handle_input(lan.now, Input::Claimed { interface: &eth0(), vip: vip(0), source });
+    }
+    let reported_hosts = |lan: &mut Lan| {
+        lan.run(Duration::from_secs(1), |_| {});
+        let conflicts = &lan.speakers[0].decision.as_ref().unwrap().report.shared.conflicts;
+        conflicts.iter().map(|conflict| conflict.mac).collect::<Vec<_>>()
+    };
+    assert_eq!(reported_hosts(&mut lan), [of_node, OTHER_HOST]);
+
+    Arc::make_mut(site.speakers.get_mut(&node_name(1)).unwrap()).macs.push(of_node);
+    lan.show(&site);
+    assert_eq!(reported_hosts(&mut lan), [OTHER_HOST]);
+}
+
+#[test]
 fn a_vip_without_an_answer_is_announced_again_after_each_report() {
     let mut site = site(1, 1);
     let mut lan = Lan::new(1, Timing::default(), &site);
