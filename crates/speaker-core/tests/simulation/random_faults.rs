@@ -334,7 +334,8 @@ fn random_faults_do_not_break_the_promise() {
     if let Ok(seed) = std::env::var("IRONLB_HISTORY") {
         return random_faults(seed.parse().unwrap(), Bug::None).unwrap_or_else(|log| panic!("{log}"));
     }
-    proptest!(ProptestConfig { cases: 8 * config().cases, ..config() }, |(seed: u64)| {
+    // The macro applies PROPTEST_CASES last, so that variable is the number of histories.
+    proptest!(ProptestConfig { cases: crate::USUAL, ..config() }, |(seed: u64)| {
         random_faults(seed, Bug::None).map_err(TestCaseError::fail)?;
     });
 }
