@@ -16,7 +16,7 @@ use crate::prober::{KernelTarget, Prober};
 use crate::sender::Urgency;
 use crate::timing::{BROADCAST_PERIOD, DEAF, SEARCH_PERIOD, SEARCH_TIME, START, Timing};
 use crate::wire::claims::{Claim, Epoch};
-use crate::wire::hello::Hello;
+use crate::wire::hello::{Hello, State};
 use crate::wire::observation::{MemberId, Observation, ObservationKind};
 
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.
@@ -152,8 +152,10 @@ impl Members {
         if heard == Heard::Change {
             self.next_choice_at = self.awake;
         }
-        // A node that knows of its bad link explains the loss.
-        if before.had_lost_frames && hello.link == LinkQuality::Good {
+        // A node that knows of its bad link explains the loss. A deaf one misses every probe, so the doubt would never
+        // end.
+        let is_loss_explained = hello.link != LinkQuality::Good || hello.state == State::Deaf;
+        if before.had_lost_frames && !is_loss_explained {
             self.loses_frames_until = self.awake + LOSS_COUNTS_FOR;
         }
         (heard, self.update_hash_ring(id, hello, before))

@@ -81,6 +81,27 @@ pub(crate) fn deaf_owner_returns(seed: u64, bug: Bug) -> Verdict {
     hear_each_other(&cluster)
 }
 
+/// A speaker that has never heard the others sends only broadcasts, so its hellos are always late.
+#[test]
+fn a_deaf_node_does_not_keep_a_single_witness_from_taking_over() {
+    for seed in 0..8 {
+        let mut cluster = started_with(3, 6, seed, Bug::None);
+        cluster.network.deafen(0, true);
+        cluster.fault(Fault::Crash(cluster.running(0)[0], 100));
+        cluster.run(30_000);
+
+        // The witness loses frames for a moment, so it has a real reason to doubt itself.
+        cluster.fault(Fault::Loss(2, CLUSTER, 800));
+        cluster.fault_after(3000, Fault::Loss(2, CLUSTER, 0));
+        cluster.fault(Fault::Power(1, false));
+        cluster.run(12_000);
+        for vip in &cluster.vips {
+            let has_moved = cluster.answering(CLUSTER, *vip).any(|node| node == 2);
+            assert!(has_moved, "{}\nseed {seed}: n2 does not answer for {vip}", cluster.log.join("\n"));
+        }
+    }
+}
+
 /// A speaker starts while an owner pauses, or while a switch drops all broadcasts to half of the nodes.
 pub(crate) fn start_without_replies(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = with_spare_node(seed, bug);
