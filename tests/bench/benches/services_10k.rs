@@ -280,15 +280,19 @@ fn writes(metrics: &Metrics) -> u64 {
 async fn until(controller: &Process, check: impl Fn(&Metrics) -> bool) -> Result<Instant> {
     let begun = Instant::now();
     loop {
-        if controller.metrics().await.is_ok_and(|metrics| check(&metrics)) {
+        let metrics = controller.metrics().await.ok();
+        if metrics.as_ref().is_some_and(&check) {
             return Ok(Instant::now());
         }
+        // With addresses, the page has megabytes. Frequent scrapes would take CPU time that the simple loop could use.
+        let is_large = metrics.is_some_and(|metrics| services_written(&metrics) > 0);
+        let pause = Duration::from_millis(if is_large { 500 } else { 50 });
         ensure!(
             begun.elapsed() < PATIENCE,
             "no result after {PATIENCE:?}; end of the controller's log: {}",
             controller.log_end()
         );
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(pause).await;
     }
 }
 
