@@ -95,7 +95,10 @@ impl Speaker {
     fn bad_links(&self) -> BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> {
         let mut by_lan: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> = BTreeMap::new();
         for (interface, lan) in &self.lans {
-            for (node, quality) in lan.members().bad_links().chain([(&self.config.node, lan.link_quality())]) {
+            // A node that works on another LAN stays a candidate, but would never take an offer on this one.
+            let failed = lan.members().failed().filter(|node| self.members().any(|(ready, _)| ready == *node));
+            let others = lan.members().bad_links().chain(failed.map(|node| (node, LinkQuality::Lossy)));
+            for (node, quality) in others.chain([(&self.config.node, lan.link_quality())]) {
                 if quality != LinkQuality::Good {
                     by_lan.entry(interface.clone()).or_default().insert(node.clone(), quality);
                 }

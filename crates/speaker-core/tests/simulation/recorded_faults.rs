@@ -1,7 +1,7 @@
 //! Histories of random faults that have found a bug. They are written out, because each change of the generator gives
 //! a seed another history.
 //!
-//! The bug: a new speaker heard no node, and left a shared vip to the only node with the pods of both Services.
+//! The bug with two nodes: a new speaker heard no node, and left a shared vip to the only node with the pods of both Services.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +23,9 @@ type Step<'a> = (usize, &'a [Fault], u64, bool);
 /// After each fault, the generator drew this many numbers to choose a wait.
 const DRAWS_FOR_A_WAIT: usize = 3;
 
-/// Two nodes, both on two LANs. The seed chooses only delays and pauses.
-fn two_nodes(seed: u64, eips: &[Eip], services: &[Fault]) -> Cluster {
-    let mut site = site(2, 0);
+/// All nodes are on two LANs. The seed chooses only delays and pauses.
+fn with_two_lans(nodes: u32, seed: u64, eips: &[Eip], services: &[Fault]) -> Cluster {
+    let mut site = site(nodes, 0);
     site.eips = eips.iter().map(|eip| (eip.name.clone(), Arc::new(eip.clone()))).collect();
     site.speakers.clear();
     add_router(&mut site);
@@ -103,7 +103,7 @@ fn a_new_speaker_serves_a_shared_vip_if_the_node_with_all_pods_has_no_speaker() 
         (2, &[Port { node: 0, lan: FRONT, sends: true, receives: true }], 3023, true),
         (0, &[], 10_000, true),
     ];
-    replay(two_nodes(902_198_097_029_953_610, &eips, &services), steps);
+    replay(with_two_lans(2, 902_198_097_029_953_610, &eips, &services), steps);
 }
 
 /// With the fix, the seed of the dead switch port gave these faults. They do not show the bug.
@@ -156,7 +156,7 @@ fn upgrades_and_rollbacks_after_starvation_do_not_break_the_promise() {
         (2, &[Cordon(0, false)], 48, true),
         (0, &[], 10_000, true),
     ];
-    replay(two_nodes(4_924_244_448_764_169_759, &eips, &services), steps);
+    replay(with_two_lans(2, 4_924_244_448_764_169_759, &eips, &services), steps);
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn a_new_speaker_serves_a_shared_vip_if_the_node_with_all_pods_cannot_send() {
         (2, &[Port { node: 0, lan: FRONT, sends: true, receives: true }], 2477, true),
         (0, &[], 10_000, true),
     ];
-    replay(two_nodes(5_175_939_262_099_650_226, &eips, &services), steps);
+    replay(with_two_lans(2, 5_175_939_262_099_650_226, &eips, &services), steps);
 }
 
 #[test]
@@ -235,5 +235,22 @@ fn a_new_speaker_serves_a_shared_vip_if_the_node_with_all_pods_has_a_dead_switch
         (18, &[Start(0)], 2027, true),
         (3, &[Port { node: 1, lan: CLUSTER, sends: true, receives: true }], 23_811, true),
     ];
-    replay(two_nodes(4_924_244_448_764_169_759, &eips, &services), steps);
+    replay(with_two_lans(2, 4_924_244_448_764_169_759, &eips, &services), steps);
+}
+
+/// The bug: the owner kept offering the vip to n2, and no other node takes an offer as the last resort.
+#[test]
+fn a_cut_off_owner_of_a_shared_vip_is_replaced_if_the_node_with_all_pods_has_failed_on_its_lan() {
+    let eips = [eip("cluster", "10.0.0.0/30"), eip("front", "192.168.9.0/30")];
+    let services = [Allocate(ip("192.168.9.0"), TrafficPolicy::Cluster, vec![2]), Share(ip("192.168.9.0"), vec![2])];
+    for (sends, receives) in [(true, false), (false, true), (false, false)] {
+        for cut_off in [0, 1] {
+            let steps: &[Step<'_>] = &[
+                (0, &[], 4000, true),
+                (0, &[Port { node: cut_off, lan: CLUSTER, sends: false, receives: false }], 2000, false),
+                (0, &[Port { node: 2, lan: FRONT, sends, receives }], 70_000, true),
+            ];
+            replay(with_two_lans(3, 1, &eips, &services), steps);
+        }
+    }
 }
