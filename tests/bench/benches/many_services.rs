@@ -14,7 +14,7 @@ use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
 const CPU_LIMIT: u64 = 10_000;
 
 /// A first start in Layer 2 misses the aim, because a speaker probes its addresses in batches, and decides and reports
-/// after each one. Measured: 15 to 23 s. The limit is a fifth more.
+/// after each one. Measured: 11 to 23 s, depending on the machine. The limit is a fifth more.
 const CPU_LIMIT_WITH_PROBES: u64 = 28_000;
 
 fn main() -> Result<ExitCode> {
