@@ -120,7 +120,8 @@ fn worst(what: &str, mut results: Vec<Duration>, limit: Duration) -> bool {
     results.sort_unstable();
     println!("  {what}: {results:.0?}");
     let (median, worst) = (results[results.len() / 2], results[results.len() - 1]);
-    row(what, &format!("{worst:.0?} (median {median:.0?})"), &format!("{limit:?}"), worst <= limit)
+    let measured = format!("{}ms (median {}ms)", worst.as_millis(), median.as_millis());
+    row(what, &measured, &format!("{limit:?}"), worst <= limit)
 }
 
 /// Asks the LAN for a vip until a node answers.
