@@ -13,8 +13,8 @@ use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
 /// The aim for a speaker's CPU time in each incident, in milliseconds.
 const CPU_LIMIT: u64 = 10_000;
 
-/// A first start in Layer 2 misses the aim, because a speaker probes its addresses in batches, and decides and reports
-/// after each one. Measured: 11 to 23 s, depending on the machine. The limit is a fifth more.
+/// A first start in Layer 2 can miss the aim, because a speaker probes its addresses in batches, and decides and reports
+/// after each one. Measured: 9 to 23 s, depending on the machine. The limit is a fifth more.
 const CPU_LIMIT_WITH_PROBES: u64 = 28_000;
 
 fn main() -> Result<ExitCode> {
