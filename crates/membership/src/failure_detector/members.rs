@@ -473,6 +473,15 @@ impl Members {
         !self.is_starting() && self.lack_key || self.are_hellos_dropped()
     }
 
+    /// True if an offer of this node may never reach the next owner.
+    ///
+    /// [`Members::lack_hellos`] alone is also true while the only other speaker pauses. That speaker reads the offer
+    /// when it runs again, but it would wait 20 s after a withdrawal.
+    #[must_use]
+    pub fn may_miss_offers(&self) -> bool {
+        self.lack_hellos() && (self.lack_key || self.heard().next().is_none())
+    }
+
     /// True if the LAN seems to drop hellos.
     ///
     /// Speaker objects show other speakers on it, and no hello arrives. The kernel of a silent node answers, or this

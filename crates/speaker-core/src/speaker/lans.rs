@@ -185,7 +185,7 @@ impl Speaker {
             // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the
             // vip free. But the next one may be dead or cut off, so an owner that serves the oldest Service of a shared
             // vip goes on.
-            if lan.members().lack_hellos() {
+            if lan.members().may_miss_offers() {
                 candidacies.retain(|vip, _| !lacks_local_endpoint(*vip, decided) || decided.last_resort.contains(vip));
             }
 
