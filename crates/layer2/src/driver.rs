@@ -150,14 +150,12 @@ impl Driver {
     fn update_machine(&mut self, wanted: Option<&Wanted>, link: &mut Link) {
         if let Some(wanted) = wanted {
             link.protocols.extend(wanted.vips.iter().copied().map(Protocol::of));
+            self.pass_on_gateways(&wanted.gateways);
             self.pass_on_vips(wanted);
         }
         self.pass_on_fence();
 
         let interfaces = self.refresh_interfaces(link);
-        if let Some(wanted) = wanted {
-            self.pass_on_gateways(&wanted.gateways, &interfaces);
-        }
         self.pass_on_link(interfaces.by_name.get(&self.interface), link);
 
         self.machine.handle_timeout(now());
@@ -266,15 +264,12 @@ impl Driver {
         latest
     }
 
-    /// Passes on the gateways on the subnets of this interface.
-    fn pass_on_gateways(&mut self, gateways: &BTreeSet<IpAddr>, interfaces: &Interfaces) {
-        let prefixes =
-            interfaces.by_name.get(&self.interface).map(|facts| facts.prefixes.as_slice()).unwrap_or_default();
-        let on_link = gateways.iter().filter_map(|gateway| match gateway {
-            IpAddr::V4(address) if prefixes.iter().any(|prefix| prefix.contains(gateway)) => Some(*address),
-            _ => None,
+    fn pass_on_gateways(&mut self, gateways: &BTreeSet<IpAddr>) {
+        let ipv4 = gateways.iter().filter_map(|gateway| match gateway {
+            IpAddr::V4(address) => Some(*address),
+            IpAddr::V6(_) => None,
         });
-        self.machine.handle_input(now(), Input::SetGateways(on_link.collect()));
+        self.machine.handle_input(now(), Input::SetGateways(ipv4.collect()));
     }
 
     /// Tells the state machine the MAC address, and whether it can send. `facts` is `None` for a missing interface.

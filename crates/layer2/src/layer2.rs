@@ -94,7 +94,7 @@ pub struct Layer2 {
     vips: watch::Sender<BTreeMap<InterfaceName, BTreeSet<IpAddr>>>,
     /// The vips whose multicast groups are joined again.
     rejoin: mpsc::UnboundedSender<(InterfaceName, BTreeSet<IpAddr>)>,
-    gateways: Mutex<BTreeSet<IpAddr>>,
+    gateways: Mutex<BTreeMap<InterfaceName, BTreeSet<IpAddr>>>,
     /// Held during [`Layer2::set`], so that two calls do not mix.
     setting: tokio::sync::Mutex<()>,
     counters: Mutex<BTreeMap<InterfaceName, Arc<Counters>>>,
@@ -215,14 +215,12 @@ impl Layer2 {
         }
     }
 
-    /// Sets the gateways of the node and of the Eips. They get an ARP request with each gratuitous ARP, because some
-    /// routers ignore that.
-    pub fn set_gateways(&self, gateways: &BTreeSet<IpAddr>) {
-        if *lock(&self.gateways) != *gateways {
-            lock(&self.gateways).clone_from(gateways);
-            for worker in lock(&self.workers).values() {
-                worker.mailbox.change(|wanted| wanted.gateways.clone_from(gateways));
-            }
+    /// Sets the gateways on the LAN of this interface. Those of IPv4 get an ARP request with each gratuitous ARP,
+    /// because some routers ignore that.
+    pub fn set_gateways(&self, interface: &InterfaceName, gateways: BTreeSet<IpAddr>) {
+        lock(&self.gateways).insert(interface.clone(), gateways.clone());
+        if let Some(worker) = lock(&self.workers).get(interface) {
+            worker.mailbox.change(|wanted| wanted.gateways = gateways);
         }
     }
 
@@ -310,7 +308,7 @@ impl Layer2 {
 
     fn spawn(&self, name: &InterfaceName) -> std::io::Result<Worker> {
         let mailbox = Arc::new(Mailbox::new(Waker::new()?));
-        mailbox.change(|wanted| wanted.gateways.clone_from(&lock(&self.gateways)));
+        mailbox.change(|wanted| wanted.gateways = lock(&self.gateways).get(name).cloned().unwrap_or_default());
         let (progress, applied) = watch::channel(0);
         let counters = Arc::clone(lock(&self.counters).entry(name.clone()).or_default());
 

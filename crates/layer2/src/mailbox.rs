@@ -43,7 +43,7 @@ pub(crate) struct Wanted {
     pub(crate) again: BTreeSet<IpAddr>,
     /// Vips to announce once. The thread takes them.
     pub(crate) defended: BTreeSet<IpAddr>,
-    /// The gateways of the node and of the Eips.
+    /// The gateways on the LAN of the interface.
     pub(crate) gateways: BTreeSet<IpAddr>,
     pub(crate) stop: bool,
 }

@@ -254,6 +254,12 @@ impl Lan {
         &self.members
     }
 
+    /// The gateways of the last [`Lan::set_link`].
+    #[must_use]
+    pub fn gateways(&self) -> &BTreeSet<IpAddr> {
+        &self.link.gateways
+    }
+
     /// The owners of the vips.
     #[must_use]
     pub fn owners(&self) -> &Owners {

@@ -108,6 +108,8 @@ pub enum Input<'a> {
 pub enum Output {
     /// Answer for these vips on these interfaces, and for no others.
     Answer(BTreeMap<InterfaceName, BTreeSet<IpAddr>>),
+    /// Send an ARP request to each of these gateways with each announcement on this interface, from now on.
+    Gateways(InterfaceName, BTreeSet<IpAddr>),
     /// Announce these vips again.
     Announce(InterfaceName, BTreeSet<IpAddr>),
     /// Announce this vip once, because a host outside the cluster uses it (RFC 5227 section 2.4).

@@ -141,6 +141,7 @@ impl Loop {
     async fn apply(&mut self, output: Output) {
         match output {
             Output::Answer(vips) => self.answer(vips).await,
+            Output::Gateways(interface, gateways) => self.context.layer2.set_gateways(&interface, gateways),
             Output::Announce(interface, vips) => self.context.layer2.announce(&interface, &vips),
             Output::Defend(interface, vip) => self.context.layer2.defend(&interface, vip),
             Output::Refresh { interface, vip, round } => self.context.layer2.refresh(&interface, vip, round),

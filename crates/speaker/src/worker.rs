@@ -168,7 +168,8 @@ impl Worker {
         let snapshot = listed.or(kept).map(Arc::new);
         let last_contact = self.context.kept.as_ref().map_or(last_contact, |kept| kept.last_contact);
 
-        self.refresh_routes(snapshot.as_deref(), now).await;
+        self.routes.refresh(snapshot.as_deref(), now).await;
+        self.aggregates.refresh(now).await;
         let facts = self.local_facts(stale_since, last_contact);
         let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();
 
@@ -189,18 +190,6 @@ impl Worker {
             self.apply(decision);
         }
         now + pause
-    }
-
-    /// Looks up the kernel's routes again where needed, and passes the gateways to Layer 2.
-    async fn refresh_routes(&mut self, snapshot: Option<&Snapshot>, now: Timestamp) {
-        self.routes.refresh(snapshot, now).await;
-        self.aggregates.refresh(now).await;
-
-        let mut gateways = self.routes.gateways().clone();
-        if let Some(snapshot) = snapshot {
-            gateways.extend(snapshot.layer2_gateways());
-        }
-        self.context.layer2.set_gateways(&gateways);
     }
 
     fn local_facts(&mut self, stale_since: Option<Timestamp>, last_contact: Option<Timestamp>) -> LocalFacts {

@@ -172,14 +172,13 @@ fn new_vip_is_announced_five_times_in_all_forms() {
 
 /// Some routers learn a MAC address only from a request.
 #[test]
-fn new_vip_sends_requests_for_the_gateways_on_its_subnet() {
+fn new_vip_sends_requests_for_the_gateways_of_its_interface_without_an_address() {
     in_namespace(|site| {
-        ip(&format!("address add 10.77.0.1/24 dev {NIC}"));
         let (layer2, _observations) = site.start();
-        eventually("the address", || !layer2.interfaces().borrow().by_name[&nic()].prefixes.is_empty());
         let station = site.station();
         let [near, far] = [Ipv4Addr::new(10, 77, 0, 254), Ipv4Addr::new(192, 0, 2, 254)];
-        layer2.set_gateways(&[near.into(), far.into()].into());
+        layer2.set_gateways(&nic(), [near.into()].into());
+        layer2.set_gateways(&"other".into(), [far.into()].into());
         site.set(&layer2, &[VIP]);
         let IpAddr::V4(vip) = VIP else { panic!("{VIP}") };
         let request = |gateway| Packet::Arp(arp::Packet::request(NIC_MAC, vip, gateway));

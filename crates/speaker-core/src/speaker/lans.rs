@@ -115,14 +115,19 @@ impl Speaker {
     fn add_lan(&mut self, interface: &InterfaceName) {
         if !self.lans.contains_key(interface) && !matches!(self.lifecycle, Lifecycle::Leaving { .. }) {
             let mut lan = Lan::new(self.config.clone(), self.now);
-            lan.set_link(self.now, self.link(interface));
+            let link = self.link(interface);
+            self.outputs.push_back(Output::Gateways(interface.clone(), link.gateways.clone()));
+            lan.set_link(self.now, link);
             self.lans.insert(interface.clone(), lan);
         }
     }
 
     pub(super) fn set_links(&mut self) {
         let links: Vec<Link> = self.lans.keys().map(|interface| self.link(interface)).collect();
-        for (lan, link) in self.lans.values_mut().zip(links) {
+        for ((interface, lan), link) in self.lans.iter_mut().zip(links) {
+            if link.gateways != *lan.gateways() {
+                self.outputs.push_back(Output::Gateways(interface.clone(), link.gateways.clone()));
+            }
             lan.set_link(self.now, link);
         }
     }
@@ -141,6 +146,8 @@ impl Speaker {
         }
     }
 
+    /// The routers on the LAN of this interface. They get probes, and an ARP request with each announcement.
+    ///
     /// A VLAN seldom has the default gateway, so the router of an Eip may be the only other host that answers.
     fn gateways_on(&self, interface: &Interface) -> BTreeSet<IpAddr> {
         let mut gateways = self.facts.gateways.clone();

@@ -136,6 +136,8 @@ pub(crate) struct Process {
     last_frame_at: Timestamp,
     timer: Option<Timestamp>,
     answers: BTreeSet<(Lan, IpAddr)>,
+    /// For each LAN: the hosts that get an ARP request with each announcement.
+    gateways: [BTreeSet<IpAddr>; 2],
     valid_until: [Option<Timestamp>; 2],
     decision: Option<Arc<Decision>>,
     rules: RulesThread,
@@ -626,6 +628,7 @@ impl Cluster {
         }
         match output {
             Output::Answer(vips) => self.answer(pid, &vips),
+            Output::Gateways(interface, all) => self.processes[pid].gateways[frames::lan_at(&interface)] = all,
             Output::Hello(interface, payload, receivers) => {
                 self.send_hello(node, frames::lan_at(&interface), &payload, &receivers);
             }
@@ -718,6 +721,7 @@ impl Cluster {
             last_frame_at: self.now,
             timer: None,
             answers: BTreeSet::new(),
+            gateways: Default::default(),
             valid_until: [None; 2],
             decision: None,
             pods: kept_snapshot.as_ref().map(|kept| kept.endpoints.clone()).unwrap_or_default(),
