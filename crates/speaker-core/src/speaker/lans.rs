@@ -103,7 +103,7 @@ impl Speaker {
     /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a
     /// wrong MAC address.
     pub(super) fn correct_wrong_answers(&mut self, snapshot: &Snapshot) {
-        let wrong: BTreeSet<IpAddr> = snapshot.speakers.values().flat_map(|one| &one.failed_probes).copied().collect();
+        let wrong: BTreeSet<IpAddr> = failed_probes(snapshot).collect();
         for vip in wrong.difference(&self.answered_wrongly) {
             if let Some(interface) = self.memory.answering.get(vip) {
                 self.outputs.push_back(Output::Announce(interface.clone(), [*vip].into()));
@@ -312,6 +312,12 @@ impl Speaker {
         self.answer_again_at = None;
         self.outputs.push_back(Output::Answer(by_interface));
     }
+}
+
+/// The vips that have failed their answer check. An expired report would show its last check forever.
+pub(super) fn failed_probes(snapshot: &Snapshot) -> impl Iterator<Item = IpAddr> {
+    let current = snapshot.speakers.values().filter(|report| report.ready);
+    current.flat_map(|report| report.failed_probes.iter().copied())
 }
 
 fn lacks_local_endpoint(vip: IpAddr, decided: &Announcements) -> bool {

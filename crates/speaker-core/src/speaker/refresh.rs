@@ -11,6 +11,7 @@ use ironlb_announce::Snapshot;
 use ironlb_model::{InterfaceName, Prefix, SpeakerSummary, Timestamp};
 
 use super::Speaker;
+use super::lans::failed_probes;
 use crate::Output;
 
 /// The shortest time between two refreshes of a node, over all its interfaces. Chosen: ARP inspection usually allows 15
@@ -100,10 +101,10 @@ impl Speaker {
         on_lan.all(|other| lan.members().is_heard(&other.node))
     }
 
-    /// True if the vip has a conflict or a failed answer check. An expired report would show its last check forever.
+    /// True if the vip has a conflict or a failed answer check.
     fn is_disputed(&self, vip: IpAddr, snapshot: &Snapshot) -> bool {
         let has_conflict = self.conflicts_with_other_hosts().iter().any(|conflict| conflict.vip == vip);
-        has_conflict || snapshot.speakers.values().any(|report| report.ready && report.failed_probes.contains(&vip))
+        has_conflict || failed_probes(snapshot).any(|failed| failed == vip)
     }
 }
 

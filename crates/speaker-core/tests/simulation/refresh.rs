@@ -198,6 +198,26 @@ fn failed_answer_check_stops_the_refresh_until_the_report_expires() {
 }
 
 #[test]
+fn expired_report_of_a_tester_does_not_hide_a_later_fault_from_the_owner() {
+    let mut cluster = started_with(3, 1, 1, Bug::None);
+    let owner = crate::owner(&mut cluster);
+    cluster.edit(0, |objects| site::put_endpoints(objects, "s0", &[owner]));
+    cluster.used.insert(site::vip(0));
+    cluster.run(CORRECTED);
+    let has_found_fault = |node: &u32| !cluster.site.speakers[&site::node_name(*node)].failed_probes.is_empty();
+    let tester = cluster.all().find(has_found_fault).unwrap();
+    cluster.fault(Fault::Power(tester, false));
+    cluster.used.clear();
+    cluster.run(MINUTE);
+
+    cluster.log.clear();
+    cluster.used.insert(site::vip(0));
+    cluster.run(CORRECTED);
+
+    assert_eq!(cluster.log.iter().filter(|line| line.contains(&format!("n{owner}: Announce("))).count(), 1);
+}
+
+#[test]
 fn node_refreshes_many_vips_one_a_second_also_after_a_pause() {
     let mut cluster = started_with(1, 100, 1, Bug::None);
     cluster.arp_entries.values_mut().for_each(|node| *node = 99);
