@@ -111,7 +111,10 @@ impl Speaker {
         }
 
         for (name, lan) in &self.lans {
-            hears.insert(name.clone(), lan.members().heard().cloned().collect());
+            // A LAN outlives its deleted interface while it has claims. Other nodes must not wait for hellos from there.
+            if self.interfaces.by_name.contains_key(name) {
+                hears.insert(name.clone(), lan.members().heard().cloned().collect());
+            }
         }
         hears
     }
