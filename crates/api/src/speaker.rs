@@ -240,7 +240,8 @@ pub struct SpeakerInterface {
 pub struct SpeakerHellos {
     /// The number of other nodes whose hellos arrive.
     pub heard_count: Option<i64>,
-    /// The number of nodes that send hellos in a subnet of this interface, but whose hellos do not arrive.
+    /// The number of nodes that send hellos in a subnet of this interface, but whose hellos do not arrive. If the
+    /// interface has no subnet, the nodes that use an interface of the same name count instead.
     pub missing_count: Option<i64>,
     /// Up to 8 nodes whose hellos do not arrive.
     #[schemars(extend("maxItems" = MAX_NAMED))]

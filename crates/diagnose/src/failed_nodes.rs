@@ -19,7 +19,8 @@ pub fn unheard_by(snapshot: &Snapshot, report: &SpeakerReport) -> Option<usize> 
     let hears = |other: &SpeakerReport| {
         other.lans.iter().any(|(on, lan)| {
             let is_shared = report.lans.keys().any(|own| is_same_lan(report.prefixes_of(own), other.prefixes_of(on)));
-            (is_shared && !lan.may_miss(node)) || lan.unexpected.contains(node)
+            let may_be_beside = is_shared || lan.may_hear_unexpected(node);
+            (may_be_beside && !lan.may_miss(node)) || lan.unexpected.contains(node)
         })
     };
     let missing = others().filter(|other| other.lans.values().any(|lan| lan.missing.contains(node)) && !hears(other));
@@ -114,6 +115,19 @@ mod tests {
 
         set_not_ready(&mut site, "n2");
         assert_eq!(message(&site), "all its pods are on node n2 (NotReady)");
+    }
+
+    /// Without a subnet, a report lists each node that it hears, but only the first eight.
+    #[test]
+    fn one_witness_on_a_large_lan_without_a_subnet_shows_no_failure() {
+        let mut site = site_with_pods(&["n2"]);
+        add_node(&mut site, "n3", "192.0.2.3", LAN);
+        let heard = ["a", "b", "c", "d", "e", "f", "g", "h", "n2"].map(NodeName::from).into();
+        report_of(&mut site, "n3").lans = [("eth1".into(), LanReport::new(&heard, &[].into()))].into();
+
+        report_of(&mut site, "n1").lans = [("eth1".into(), LanReport::new(&[].into(), &["n2".into()].into()))].into();
+
+        assert_eq!(pods_on_failed_nodes(&site, &web()), None);
     }
 
     #[test]

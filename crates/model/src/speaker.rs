@@ -142,7 +142,8 @@ pub struct LanReport {
     pub heard_count: usize,
     /// The number of entries that `missing` would have without its limit.
     pub missing_count: usize,
-    /// The nodes that report hellos in a subnet of this interface, and are not heard.
+    /// The nodes that report hellos in a subnet of this interface, and are not heard. If the interface has no subnet,
+    /// an interface of the same name counts instead.
     pub missing: BTreeSet<NodeName>,
     /// The nodes that are heard, although they have another subnet or no current report.
     pub unexpected: BTreeSet<NodeName>,

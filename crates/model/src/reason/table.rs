@@ -232,7 +232,7 @@ reasons! {
              ICMP echo between the InternalIPs of the nodes.", "";
         MissingHellos: Error, "Hellos (heartbeats) from other speakers are not arriving, so failover is slow.",
             "Allow unicast and broadcast traffic to UDP port 1021 between the nodes.", "high-availability.md";
-        SpeakerNotHeard: Warning, "A speaker does not receive hellos from all speakers in its subnet.",
+        SpeakerNotHeard: Warning, "A speaker does not receive hellos from all speakers on its LAN.",
             "Check that the speakers on these nodes run. If they do, and the nodes are on one LAN, check their links, \
              and allow unicast and broadcast traffic to UDP port 1021.";
         UnstableHellos: Error, "Speakers keep losing contact with each other, probably because a link drops frames.",

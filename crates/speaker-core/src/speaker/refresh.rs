@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::Snapshot;
-use ironlb_model::{InterfaceName, Prefix, SpeakerSummary, Timestamp};
+use ironlb_model::{InterfaceName, Timestamp};
 
 use super::Speaker;
 use super::lans::failed_probes;
@@ -83,9 +83,8 @@ impl Speaker {
     /// True if this node would hear of a second owner. In a split LAN or with isolated ports, each part has an owner.
     fn hears_all_speakers(&self, interface: &InterfaceName, snapshot: &Snapshot) -> bool {
         let Some(lan) = self.lans.get(interface) else { return false };
-        let subnets = self.subnets(interface);
         // Without a subnet, the reports cannot prove that this node is alone on the LAN.
-        let may_be_isolated = subnets.is_empty() && lan.members().heard().next().is_none();
+        let may_be_isolated = self.subnets(interface).is_empty() && lan.members().heard().next().is_none();
         if lan.is_deaf() || may_be_isolated {
             return false;
         }
@@ -95,10 +94,7 @@ impl Speaker {
             return false;
         }
 
-        // The Node need not be Ready, because a speaker answers without its kubelet.
-        let others = snapshot.speakers.values().filter(|other| other.ready && other.node != self.config.node);
-        let mut on_lan = others.filter(|other| may_answer_on(other, interface, &subnets));
-        on_lan.all(|other| lan.members().is_heard(&other.node))
+        self.responders_on(interface, snapshot).all(|other| lan.members().is_heard(other))
     }
 
     /// True if the vip has a conflict or a failed answer check.
@@ -106,16 +102,6 @@ impl Speaker {
         let has_conflict = self.conflicts_with_other_hosts().iter().any(|conflict| conflict.vip == vip);
         has_conflict || failed_probes(snapshot).any(|failed| failed == vip)
     }
-}
-
-/// True if the other speaker takes part in the LAN on which this node has this interface and these subnets, and has a
-/// carrier there. Without a subnet, the name of the interface is the only sign of that.
-fn may_answer_on(other: &SpeakerSummary, interface: &InterfaceName, subnets: &[Prefix]) -> bool {
-    if subnets.is_empty() {
-        let is_down = other.interfaces.iter().any(|theirs| theirs.name == *interface && !theirs.up);
-        return other.lans.contains(interface) && !is_down;
-    }
-    other.lans_with(subnets).any(|theirs| theirs.up)
 }
 
 #[cfg(test)]

@@ -51,8 +51,7 @@ impl Speaker {
         let services = listed.filter_map(|vip| Some((*vip, decided.layer2.get(vip)?.service.clone()))).collect();
         let claims = self.claims().claims;
         let epochs = owned.iter().filter_map(|(vip, name)| Some((*vip, claims.get(name)?.get(vip)?.0))).collect();
-        let lans =
-            heard.iter().map(|(name, heard)| (name.clone(), LanReport::new(heard, &self.senders_on(name, snapshot))));
+        let lans = heard.iter().map(|(name, heard)| (name.clone(), self.lan_report(name, heard, snapshot)));
 
         let shared = SpeakerReport {
             owned_count,
@@ -82,6 +81,16 @@ impl Speaker {
             staleness: self.staleness,
             shared,
         }
+    }
+
+    fn lan_report(&self, interface: &InterfaceName, heard: &BTreeSet<NodeName>, snapshot: &Snapshot) -> LanReport {
+        let by_subnet = LanReport::new(heard, &self.senders_on(interface, snapshot));
+        if !self.subnets(interface).is_empty() {
+            return by_subnet;
+        }
+        // All heard nodes stay unexpected, because only that list shows the controller that they share the LAN.
+        let by_name = LanReport::new(heard, &self.responders_on(interface, snapshot).cloned().collect());
+        LanReport { unexpected: by_subnet.unexpected, ..by_name }
     }
 
     /// The vips for which clients get an answer from this node.

@@ -164,6 +164,18 @@ impl Speaker {
         senders.map(|other| other.node.clone()).collect()
     }
 
+    /// The other nodes whose current reports show that they may answer on the LAN of this interface. The Node need not
+    /// be Ready, because a speaker answers without its kubelet.
+    pub(super) fn responders_on<'a>(
+        &'a self,
+        interface: &'a InterfaceName,
+        snapshot: &'a Snapshot,
+    ) -> impl Iterator<Item = &'a NodeName> {
+        let own = self.subnets(interface);
+        let others = snapshot.speakers.values().filter(|other| other.ready && other.node != self.config.node);
+        others.filter(move |other| may_answer_on(other, interface, &own)).map(|other| &other.node)
+    }
+
     /// True if the report of another living speaker says that it sends hellos on the LAN of this interface.
     pub(super) fn has_sender_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> bool {
         let own = self.subnets(interface);
@@ -208,4 +220,14 @@ impl Speaker {
 
 fn sends_on(report: &SpeakerSummary, own: &[Prefix]) -> bool {
     report.lans_with(own).next().is_some()
+}
+
+/// True if the other speaker takes part in the LAN on which this node has this interface and these subnets, and has a
+/// carrier there. Without a subnet, the name of the interface is the only sign of that.
+fn may_answer_on(other: &SpeakerSummary, interface: &InterfaceName, subnets: &[Prefix]) -> bool {
+    if subnets.is_empty() {
+        let is_down = other.interfaces.iter().any(|theirs| theirs.name == *interface && !theirs.up);
+        return other.lans.contains(interface) && !is_down;
+    }
+    other.lans_with(subnets).any(|theirs| theirs.up)
 }
