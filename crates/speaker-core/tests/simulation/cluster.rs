@@ -212,8 +212,12 @@ pub(crate) struct Cluster {
     pub(crate) network: Network,
     /// A second LAN, only for clients and the router.
     pub(crate) front: Network,
-    /// False if no node has an address on the second LAN.
+    /// False if no node has an address with a subnet on the second LAN.
     pub(crate) has_front_subnet: bool,
+    /// True if each node has a link-local IPv6 address on the second LAN.
+    pub(crate) has_front_link_local: bool,
+    /// True if the router learns only from the ARP request for its own address.
+    pub(crate) ignores_gratuitous_arp: bool,
     /// For each vip: the node whose announcement the router has heard last. It never asks again.
     pub(crate) arp_entries: BTreeMap<IpAddr, u32>,
     /// The longest delay until a process runs, in milliseconds.
@@ -302,6 +306,8 @@ impl Cluster {
             network: Network::default(),
             front: Network::default(),
             has_front_subnet: true,
+            has_front_link_local: false,
+            ignores_gratuitous_arp: false,
             arp_entries: BTreeMap::new(),
             schedule: 3,
             random: Random(SplitMix64::new(seed)),

@@ -13,6 +13,7 @@ mod connections;
 mod hostile;
 mod keys;
 mod large_lan;
+mod layouts;
 mod lossy_links;
 mod network;
 mod pod_failover;

@@ -99,11 +99,26 @@ fn serves(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
         .any(|to| runs_pod(to) && (to == node || cluster.connects(CLUSTER, node, to)))
 }
 
+/// The LAN of the node's clients.
+fn outer_lan(cluster: &Cluster, node: u32) -> Lan {
+    if cluster.node(node).has_front { FRONT } else { CLUSTER }
+}
+
+/// True if all speakers run and all their frames pass. A speaker may pause for less than 2 s at a time.
+pub(crate) fn has_only_short_pauses(cluster: &Cluster) -> bool {
+    let is_wired = |node, lan| cluster.connects(lan, node, GATEWAY) && !cluster.lan(lan).loses_frames_of(node);
+    let is_up = |node| is_wired(node, CLUSTER) && is_wired(node, outer_lan(cluster, node));
+    cluster.all().all(|node| is_up(node) && has_speaker_between_pauses(cluster, node))
+}
+
 /// True if a speaker of this node runs and can decide.
 fn has_speaker(cluster: &Cluster, node: u32) -> bool {
+    !cluster.node(node).is_starved && has_speaker_between_pauses(cluster, node)
+}
+
+fn has_speaker_between_pauses(cluster: &Cluster, node: u32) -> bool {
     let all: Vec<_> = cluster.running(node).into_iter().map(|pid| &cluster.processes[pid]).collect();
-    let is_stuck =
-        cluster.is_paused(node) || cluster.node(node).is_starved || all.iter().any(|process| !process.works());
+    let is_stuck = cluster.is_paused(node) || all.iter().any(|process| !process.works());
     !is_stuck && all.iter().any(|process| process.can_decide(cluster.now) && !process.is_terminated)
 }
 
@@ -264,7 +279,7 @@ fn shared(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     let endpoints = cluster.site.endpoints.get(&later_service(cluster, vip)?.id)?;
     let has_pod = |node: u32| endpoints.usable_on(&site::node_name(node), IpFamily::V4);
     let is_whole = |node: u32| {
-        let lans = [CLUSTER, cluster.lan_of_session(node)];
+        let lans = [CLUSTER, outer_lan(cluster, node)];
         lans.into_iter().all(|lan| is_healthy(cluster, node, lan) && !cluster.lan(lan).has_cut(node))
     };
     let is_common = |node: u32| {
@@ -306,7 +321,7 @@ fn upgraded(cluster: &Cluster, node: u32) -> Option<Breach> {
 
 /// No speaker says that hellos are missing on a LAN that passes them.
 fn hellos_reported(cluster: &Cluster, node: u32) -> Option<Breach> {
-    let is_whole = |node: u32| is_healthy(cluster, node, cluster.lan_of_session(node)) && cluster.has_api_server;
+    let is_whole = |node: u32| is_healthy(cluster, node, outer_lan(cluster, node)) && cluster.has_api_server;
     let is_false = cluster.missing_hellos().contains(&node) && cluster.all().all(is_whole);
     is_false.then(|| (format!("n{node} reports missing hellos"), AT_ONCE))
 }

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use ironlb_announce::Snapshot;
 use ironlb_model::{
-    Announcement, Asn, BgpConf, BgpPeer, Eip, GracefulRestart, IpFamily, LocalBgpConfig, Neighbor, Peering, SplitMix64,
-    TrafficPolicy,
+    Announcement, Asn, BgpConf, BgpPeer, Eip, GracefulRestart, InterfaceChoice, IpFamily, LocalBgpConfig, Neighbor,
+    Peering, SplitMix64, TrafficPolicy,
 };
 use proptest::prelude::*;
 
-use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME};
+use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME, gateway};
 use crate::pod_failover::RETURNED;
-use crate::promise::{Past, breaches, later_service};
+use crate::promise::{Past, breaches, has_only_short_pauses, later_service};
 use crate::random::Random;
 use crate::refresh::CORRECTED;
 use crate::{Verdict, config, site};
@@ -29,31 +29,74 @@ const QUIET: u64 = 180_000;
 /// The time between two checks, in milliseconds.
 const STEP: u64 = 250;
 
+/// After a fault or a change, all speakers hear each other and know the objects within this many milliseconds. Chosen:
+/// the start of a speaker, and two short pauses.
+const SETTLED: u64 = 5000;
+
+/// The numbers in [`any_fault`] of a pod that moves, and of short pauses.
+const POD_MOVES: u64 = 18;
+const SHORT_PAUSES: u64 = 20;
+
+/// What a history has in addition to its random choices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Layout {
+    Any,
+    /// Each speaker is the only one that the other hears.
+    TwoSpeakers,
+    /// No node has a subnet on the second LAN, so an Eip names the interface and the gateway.
+    WithoutSubnet {
+        has_link_local: bool,
+    },
+}
+
+impl Layout {
+    /// The layout has its own random numbers, so a further layout leaves most seeds their histories.
+    fn of(seed: u64) -> Self {
+        let mut random = Random(SplitMix64::new(seed.rotate_left(32)));
+        match random.between(1, 6) {
+            1 => Self::TwoSpeakers,
+            2 => Self::WithoutSubnet { has_link_local: !random.one_in(3) },
+            _ => Self::Any,
+        }
+    }
+}
+
 /// Two to ten nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
 /// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too. In half of the Eips, a
 /// later Service shares a vip.
 fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut random = Random(SplitMix64::new(seed));
-    let mut site = site::site(random.one_of(&[2, 2, 3, 3, 3, 4, 7, 10]), 0);
+    let layout = Layout::of(seed);
+    let nodes = if layout == Layout::TwoSpeakers { 2 } else { random.one_of(&[2, 2, 3, 3, 3, 4, 7, 10]) };
+    let mut site = site::site(nodes, 0);
     let eip = |name, prefix, announcement| Eip {
         announcement,
         bgp_enabled: seed.is_multiple_of(3).then_some(true),
         ..site::eip(name, prefix)
     };
-    let eips = [
-        eip("cluster", "10.0.0.0/30", Announcement::Layer2),
-        eip("front", "192.168.9.0/30", Announcement::Layer2),
-        eip("routed", "172.16.0.0/30", Announcement::Bgp),
-    ];
-    let chosen: &[usize] = random.one_of(&[&[1][..], &[2], &[0, 1], &[1, 2], &[0, 1, 2]]);
+    let mut front = eip("front", "192.168.9.0/30", Announcement::Layer2);
+    if matches!(layout, Layout::WithoutSubnet { .. }) {
+        front.interface = InterfaceChoice::Named("eth1".into());
+        front.gateways = vec![gateway(FRONT)];
+    }
+    let eips =
+        [eip("cluster", "10.0.0.0/30", Announcement::Layer2), front, eip("routed", "172.16.0.0/30", Announcement::Bgp)];
+    let chosen: &[usize] = match layout {
+        Layout::Any => random.one_of(&[&[1][..], &[2], &[0, 1], &[1, 2], &[0, 1, 2]]),
+        Layout::TwoSpeakers | Layout::WithoutSubnet { .. } => random.one_of(&[&[1][..], &[0, 1]]),
+    };
     site.eips = chosen.iter().map(|n| (eips[*n].name.clone(), Arc::new(eips[*n].clone()))).collect();
     site.speakers.clear();
     add_router(&mut site);
     let mut cluster = Cluster::of(site, seed, bug);
     cluster.watch_every = Duration::MAX;
     cluster.has_pod_addresses = true;
+    if let Layout::WithoutSubnet { has_link_local } = layout {
+        cluster.has_front_subnet = false;
+        cluster.has_front_link_local = has_link_local;
+    }
     for node in cluster.all() {
-        cluster.node_mut(node).has_front = node == 0 || !random.one_in(4);
+        cluster.node_mut(node).has_front = node == 0 || layout == Layout::TwoSpeakers || !random.one_in(4);
     }
     for range in chosen.iter().flat_map(|n| eips[*n].span.ranges()) {
         for (vip, policy) in [(range.first(), TrafficPolicy::Cluster), (range.last(), TrafficPolicy::Local)] {
@@ -132,18 +175,18 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
         13 | 14 if has_kubelet => Some((Fault::Terminate(node), Some(Fault::Start(node)))),
         15 if has_api_server => pair(&|is_drained| Fault::Drain(node, is_drained), true),
         16 | 17 if has_api_server => pair(&|is_cordoned| Fault::Cordon(node, is_cordoned), true),
-        18 if has_api_server && later_service(cluster, vip).is_some() && cluster.random.one_in(2) => {
+        POD_MOVES if has_api_server && later_service(cluster, vip).is_some() && cluster.random.one_in(2) => {
             Some((Fault::Share(vip, pods(cluster)), None))
         }
-        18 | 19 if has_api_server && cluster.random.one_in(2) => {
+        POD_MOVES | 19 if has_api_server && cluster.random.one_in(2) => {
             let new = pods(cluster);
             // In a drain, the old pods terminate before the new ones are ready.
             let ready = if cluster.random.one_in(4) { Vec::new() } else { new.clone() };
             Some((Fault::ReplacePods(vip, ready), Some(Fault::MovePods(vip, new))))
         }
-        18 if has_api_server => Some((Fault::MovePods(vip, pods(cluster)), None)),
+        POD_MOVES if has_api_server => Some((Fault::MovePods(vip, pods(cluster)), None)),
         19 if has_api_server => Some((Fault::Allocate(vip, policy, pods(cluster)), None)),
-        20 => pair(&|is_starved| Fault::Starve(node, is_starved), true),
+        SHORT_PAUSES => pair(&|is_starved| Fault::Starve(node, is_starved), true),
         21 => Some((Fault::Loss(node, lan, cluster.random.one_of(&[300, 500, 800])), Some(Fault::Loss(node, lan, 0)))),
         _ => None,
     }
@@ -158,6 +201,8 @@ pub(crate) struct Run {
     /// The last times at which a speaker had old objects, and at which the API server was down.
     old_objects_at: Option<u64>,
     outage_at: Option<u64>,
+    /// The last time of a change, or of a fault other than short pauses.
+    disturbed_at: u64,
     /// For each LAN: the last repair of a port that could only receive, of a one-way cut, or of a lossy link.
     unmuted_at: [Option<u64>; 2],
     /// The last start of a node or a speaker.
@@ -174,6 +219,7 @@ impl Run {
             open: BTreeMap::new(),
             old_objects_at: None,
             outage_at: None,
+            disturbed_at: 0,
             unmuted_at: [None; 2],
             started_at: None,
             lost_frames_at: BTreeMap::new(),
@@ -191,6 +237,9 @@ impl Run {
             let is_stuck = cluster.processes.iter().any(|process| process.is_running && !process.works());
             self.old_objects_at = (is_stuck || cluster.all().any(is_behind)).then_some(now).or(self.old_objects_at);
             self.outage_at = (!cluster.has_api_server).then_some(now).or(self.outage_at);
+            if !has_only_short_pauses(cluster) {
+                self.disturbed_at = now;
+            }
             let loses_frames = |node: &u32| [CLUSTER, FRONT].iter().any(|lan| cluster.lan(*lan).loses_frames_of(*node));
             self.lost_frames_at.extend(cluster.all().filter(loses_frames).map(|node| (node, now)));
             // A node whose losses begin beside another bad link suspects a flood for as long as they last.
@@ -218,13 +267,21 @@ impl Run {
     }
 
     pub(crate) fn inject(&mut self, fault: Fault) {
-        // Speakers learn of a change at different times.
-        let is_change =
-            matches!(fault, Fault::Allocate(..) | Fault::MovePods(..) | Fault::ReplacePods(..) | Fault::Share(..));
+        let now = self.cluster.millis();
+        // Speakers learn of a change at different times. But in a settled cluster, the owner offers its vip to the node
+        // of the new pod.
+        let is_change = match fault {
+            Fault::Allocate(..) => true,
+            Fault::MovePods(..) | Fault::ReplacePods(..) | Fault::Share(..) => now < self.disturbed_at + SETTLED,
+            _ => false,
+        };
+        if !matches!(fault, Fault::Starve(..)) {
+            self.disturbed_at = now;
+        }
         // The wait after a withdrawal counts only the time in which a speaker runs.
         let resumes_wait = matches!(fault, Fault::Starve(_, false)) && self.old_objects_at.is_some();
         if is_change || resumes_wait {
-            self.old_objects_at = Some(self.cluster.millis());
+            self.old_objects_at = Some(now);
         }
         let unmuted = match fault {
             Fault::Port { node, lan, sends: true, .. } if self.cluster.lan(lan).only_receives(node) => Some(lan),
@@ -232,11 +289,10 @@ impl Run {
             _ => None,
         };
         if let Some(lan) = unmuted {
-            self.unmuted_at[lan] = Some(self.cluster.millis());
+            self.unmuted_at[lan] = Some(now);
         }
         // If the only neighbor of a new speaker loses power before its next hello, the speaker never learns that it is
         // heard. So it waits as if it could not send. A speaker that pauses at that moment does the same.
-        let now = self.cluster.millis();
         let has_paused_speaker = self.cluster.nodes.iter().any(|node| node.waits_for_cpu);
         if matches!(fault, Fault::Power(_, false))
             && (has_paused_speaker || self.started_at.is_some_and(|at| now - at < 100))
@@ -273,17 +329,30 @@ impl Run {
         }
     }
 
-    fn run(&mut self) -> Verdict {
+    /// The kinds of faults of one run. A run with few kinds combines these kinds more often.
+    fn draw_kinds(&mut self, layout: Layout, is_calm: bool) -> Vec<u64> {
+        let count = if is_calm { 0 } else { self.cluster.random.one_of(&[3, 5, 10, 40]) };
+        let mut kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 21)).collect();
+        if layout != Layout::Any {
+            kinds.extend([POD_MOVES, POD_MOVES, SHORT_PAUSES]);
+        }
+        kinds
+    }
+
+    fn run(&mut self, layout: Layout) -> Verdict {
         self.wait(4000, true)?;
-        // A run with few kinds of faults combines these kinds more often.
-        let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
-        let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 21)).collect();
+        // Any other fault, and a change soon after another, would excuse the wait for a withdrawn vip.
+        let is_calm = layout != Layout::Any && self.cluster.random.one_in(2);
+        let kinds = self.draw_kinds(layout, is_calm);
         let mut left = FAULTS;
         while left > 0 || !self.repairs.is_empty() {
             // A rule that waits for an event, or counts from the last decision, fails only after a long time without
             // one.
             if self.cluster.random.one_in(FAULTS as u64 * 2) {
                 self.wait(QUIET, true)?;
+            }
+            if is_calm {
+                self.wait(SETTLED, true)?;
             }
             let open = self.repairs.len() as u64;
             if left == 0 || self.cluster.random.between(1, 6) <= open {
@@ -334,10 +403,11 @@ impl Run {
 
 pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
     let mut run = Run::new(cluster(seed, bug));
-    run.run().map_err(|breach| {
+    let layout = Layout::of(seed);
+    run.run(layout).map_err(|breach| {
         let fronts: Vec<bool> = run.cluster.nodes.iter().map(|node| node.has_front).collect();
         let (log, open) = (run.cluster.log.join("\n"), &run.repairs);
-        format!("{log}\nseed {seed}, second LAN {fronts:?}, not yet {open:?}: {breach}")
+        format!("{log}\nseed {seed}, {layout:?}, second LAN {fronts:?}, not yet {open:?}: {breach}")
     })
 }
 

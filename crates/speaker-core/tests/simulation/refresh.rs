@@ -25,7 +25,7 @@ fn separate(cluster: &mut Cluster, lan: Lan, part: &[u32]) {
 }
 
 /// The nodes that send a refresh in this time.
-fn refreshing_nodes(cluster: &mut Cluster, millis: u64) -> BTreeSet<u32> {
+pub(crate) fn refreshing_nodes(cluster: &mut Cluster, millis: u64) -> BTreeSet<u32> {
     cluster.traffic.0.clear();
     cluster.run(millis);
     cluster.traffic.0.iter().filter(|frame| frame.kind == Kind::Refresh).map(|frame| frame.from).collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_membership::{Hello, State};
-use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr};
+use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Prefix};
 
 use super::{Bug, Cluster, Event, Message, Pid};
 use crate::network::{GATEWAY, Network};
@@ -41,6 +41,10 @@ pub(crate) fn gateway(lan: Lan) -> IpAddr {
 
 pub(super) fn address(node: u32, lan: Lan) -> IpAddr {
     if lan == CLUSTER { site::node_address(node) } else { (0xc0a8_0001 + node).to_be_bytes().into() }
+}
+
+fn link_local(node: u32) -> IpAddr {
+    ((0xfe80_u128 << 112) + 1 + u128::from(node)).to_be_bytes().into()
 }
 
 impl Cluster {
@@ -83,7 +87,10 @@ impl Cluster {
             let eth1 = Interface { index: 3, mac: Some(self.mac(node, FRONT)), up: !is_unplugged[FRONT], ..eth1 };
             // On every second node, the address goes with the carrier.
             let has_address = self.has_front_subnet && (eth1.up || node.is_multiple_of(2));
-            let eth1 = if has_address { eth1 } else { Interface { prefixes: Vec::new(), ..eth1 } };
+            let mut eth1 = if has_address { eth1 } else { Interface { prefixes: Vec::new(), ..eth1 } };
+            if self.has_front_link_local {
+                eth1.prefixes.push(Prefix::new(link_local(node), 64).unwrap());
+            }
             all.by_name.insert(eth1.name.clone(), eth1);
         }
         all
@@ -154,7 +161,8 @@ impl Cluster {
         }
         let from = self.processes[pid].node;
         let hosts = self.transmit(from, lan, MacAddr::BROADCAST, kind);
-        if lan == lan_of(vip) && hosts.contains(&GATEWAY) {
+        let is_accepted = !self.ignores_gratuitous_arp || self.processes[pid].gateways[lan].contains(&gateway(lan));
+        if lan == lan_of(vip) && hosts.contains(&GATEWAY) && is_accepted {
             self.arp_entries.insert(vip, from);
         }
         for other in 0..self.processes.len() {
@@ -186,7 +194,7 @@ impl Cluster {
     /// The kernels of the probed hosts answer, whatever their processes do.
     pub(super) fn probe(&mut self, pid: Pid, lan: Lan, probed: IpAddr, to: MacAddr, kind: Kind) {
         let from = self.processes[pid].node;
-        let node = self.all().find(|node| address(*node, lan) == probed);
+        let node = self.all().find(|node| address(*node, lan) == probed || link_local(*node) == probed);
         if node.is_some() && self.bug == Bug::IgnoresKernels {
             return;
         }

@@ -1,4 +1,5 @@
-//! One router with graceful restart. Each node has a session with it, on the second LAN if the node has one.
+//! One router with graceful restart. Each node has a session with it, on the second LAN if the node has an address
+//! there.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -30,7 +31,7 @@ pub(crate) struct Routes {
 
 impl Cluster {
     pub(crate) fn lan_of_session(&self, node: u32) -> Lan {
-        if self.node(node).has_front { FRONT } else { CLUSTER }
+        if self.node(node).has_front && self.has_front_subnet { FRONT } else { CLUSTER }
     }
 
     pub(super) fn tick_router(&mut self) {
