@@ -6,7 +6,7 @@ use ironlb_model::{Asn, PrivateAs};
 
 use super::sessions::SessionSpec;
 
-/// The path that the peer would receive. Policies match this path.
+/// The path with our own AS number first, as an external peer receives it. Policies match a path in this form.
 pub(super) fn complete(after_own: &[Asn], session: &SessionSpec) -> Vec<Asn> {
     if session.is_internal() {
         return after_own.to_vec();

@@ -48,6 +48,11 @@ impl Lowering {
             route.is_drained.then_some(Self { local_pref: 1, prepend: DRAINED_PREPEND })
         }
     }
+
+    /// How many AS numbers the lowering adds to the path in this session.
+    fn prepend_for(self, session: &SessionSpec) -> usize {
+        if session.is_internal() { 0 } else { usize::from(self.prepend) }
+    }
 }
 
 /// A prefix by which one peer reaches a vip.
@@ -138,12 +143,19 @@ impl<'a> Export<'a> {
     ) -> Option<Arc<RouteAttributes>> {
         let attributes = self.get_or_build_shared(destination, next_hop);
         let Some(policy) = self.policy else { return Some(attributes) };
+        let Some(lowering) = Lowering::of(destination.vip, next_hop) else {
+            return self.apply_policy(policy, key, &attributes).map(Arc::new);
+        };
 
-        let mut changed = self.apply_policy(policy, key, &attributes)?;
-        // An internal peer that ignores GRACEFUL_SHUTDOWN would otherwise keep sending new connections to this node.
-        if Lowering::of(destination.vip, next_hop).is_some() {
-            changed.local_pref = changed.local_pref.min(attributes.local_pref);
-        }
+        // A policy that accepts only our own AS number would reject the longer path of a lowered route.
+        let mut shown = RouteAttributes::clone(&attributes);
+        let prepended = shown.as_path.split_off(shown.as_path.len().saturating_sub(lowering.prepend_for(self.session)));
+        let mut changed = self.apply_policy(policy, key, &shown)?;
+
+        // The policy cannot undo the lowering, because routers would keep sending new connections to this node.
+        changed.as_path.splice(..0, prepended);
+        changed.communities.insert(GRACEFUL_SHUTDOWN);
+        changed.local_pref = changed.local_pref.min(attributes.local_pref);
         Some(Arc::new(changed))
     }
 
@@ -315,8 +327,8 @@ fn attributes(
     if lowering.is_some() {
         communities.insert(GRACEFUL_SHUTDOWN);
     }
-    let extra_prepend = lowering.map_or(0, |lowering| lowering.prepend);
-    let prepend = if session.is_internal() { 0 } else { prepend.unwrap_or(0).saturating_add(extra_prepend) };
+    let prepend_of_eip = if session.is_internal() { 0 } else { usize::from(prepend.unwrap_or(0)) };
+    let prepend_of_lowering = lowering.map_or(0, |lowering| lowering.prepend_for(session));
     let local_pref = match (lowering, local_pref) {
         // The Eip's value can be below that of a drained node.
         (Some(lowering), Some(configured)) => Some(lowering.local_pref.min(configured)),
@@ -327,7 +339,7 @@ fn attributes(
     RouteAttributes {
         local_pref,
         med,
-        as_path: vec![session.local_asn; usize::from(prepend)],
+        as_path: vec![session.local_asn; prepend_of_eip.saturating_add(prepend_of_lowering)],
         communities,
         large_communities,
         link_bandwidth: weight.map(|endpoints| u64::from(endpoints) * BANDWIDTH_OF_AN_ENDPOINT),

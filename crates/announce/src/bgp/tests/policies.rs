@@ -1,6 +1,6 @@
 //! What a policy sees of a session, and which routes follow from that.
 
-use ironlb_model::{Comparison, MatchOption, RouteCondition};
+use ironlb_model::{Comparison, MatchOption, Pattern, RouteCondition, SetOption};
 
 use super::*;
 
@@ -120,4 +120,76 @@ fn a_policy_sees_the_address_of_the_node_as_next_hop() {
     put_policy(&mut site, Policy { import: Chain::default(), export });
 
     assert_eq!(prefixes(&site), ["10.0.0.0/32"]);
+}
+
+/// Accepts only routes whose AS path is the AS number of the nodes.
+pub(super) fn only_own_as() -> Policy {
+    let other_path = RouteCondition::AsPath(MatchOption::Invert, vec![Pattern::new("^65000$").unwrap()]);
+    Policy { import: Chain::default(), export: rejecting(other_path) }
+}
+
+fn always(action: RouteAction) -> Chain {
+    let statement =
+        Statement { name: "s".to_owned(), conditions: Vec::new(), actions: vec![action], disposition: None };
+    Chain { statements: vec![statement], ..Chain::default() }
+}
+
+/// The only node is drained, so it keeps a lowered route.
+fn drained_site() -> Snapshot {
+    let mut site = bgp_site(1, 1);
+    edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Annotation));
+    site
+}
+
+#[test]
+fn a_policy_for_only_our_as_number_keeps_the_route_of_a_drain() {
+    let mut site = drained_site();
+    let without_policy = routes_for_leaf(&site);
+    assert_eq!(without_policy[0].1.as_path.len(), 3);
+
+    put_policy(&mut site, only_own_as());
+
+    assert_eq!(routes_for_leaf(&site), without_policy);
+}
+
+#[test]
+fn a_policy_sees_the_numbers_that_the_eip_prepends_also_in_a_drain() {
+    let mut site = drained_site();
+    edit_eip(&mut site, |eip| eip.routes.advertisements[0].prepend = Some(2));
+    let export = rejecting(RouteCondition::AsPathLength(Comparison::Equal, 3));
+
+    put_policy(&mut site, Policy { import: Chain::default(), export });
+
+    assert_eq!(routes_for_leaf(&site).len(), 0);
+}
+
+#[test]
+fn a_drain_keeps_the_origin_as_that_a_policy_sets() {
+    let mut site = drained_site();
+    let import = always(RouteAction::Prepend(Asn::new(64999), 1));
+
+    put_policy(&mut site, Policy { import, export: Chain::default() });
+
+    let path: Vec<u32> = routes_for_leaf(&site)[0].1.as_path.iter().map(|asn| asn.get()).collect();
+    assert_eq!(path, [65000, 65000, 65000, 64999]);
+}
+
+#[test]
+fn a_policy_cannot_remove_graceful_shutdown_from_a_lowered_route() {
+    let mut site = drained_site();
+    let export = always(RouteAction::Communities(SetOption::Replace, [7].into()));
+
+    put_policy(&mut site, Policy { import: Chain::default(), export });
+
+    assert_eq!(routes_for_leaf(&site)[0].1.communities, [7, GRACEFUL_SHUTDOWN].into());
+}
+
+#[test]
+fn a_drain_prepends_nothing_for_an_internal_peer_with_a_policy() {
+    let mut site = drained_site();
+    put_peer(&mut site, "leaf1", peering("192.0.2.254", 65000));
+
+    put_policy(&mut site, Policy { import: Chain::default(), export: Chain::default() });
+
+    assert_eq!(routes_for_leaf(&site)[0].1.as_path, []);
 }

@@ -3,6 +3,7 @@
 use ironlb_model::TrafficPolicy::Local;
 use ironlb_model::{MatchOption, Pattern, RouteCondition};
 
+use super::policies::{only_own_as, put_policy};
 use super::*;
 use crate::serving::tests::sharing;
 use crate::site::put_rollout;
@@ -158,4 +159,11 @@ fn a_policy_sees_the_lowered_route_and_cannot_raise_its_preference() {
     let normal = &paths(&site, &mut memory, 2)[0];
     assert_eq!(normal.local_pref, Some(200));
     assert_eq!(normal.med, None);
+}
+
+#[test]
+fn a_policy_for_only_our_as_number_keeps_the_route_of_the_old_node() {
+    let (site, mut memory) = moved(|site| put_policy(site, only_own_as()));
+
+    assert_eq!(prepends(&site, &mut memory, 1), [6]);
 }
