@@ -124,7 +124,8 @@ spec:
               routerId:
                 description: |-
                   The BGP router ID, as an IPv4 address. Set it only in a cluster with one node, because each node needs a unique
-                  ID. Default: each node's first IPv4 InternalIP.
+                  ID. Default: each node's first IPv4 InternalIP. A node without one uses a hash of its name, which begins with 1
+                  to 126.
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid router ID: spec.routerId must be an IPv4 address such as 192.0.2.1, or empty to use each node's own address"
@@ -336,7 +337,8 @@ spec:
               routerId:
                 description: |-
                   The BGP router ID, as an IPv4 address. Set it only in a cluster with one node, because each node needs a unique
-                  ID. Default: each node's first IPv4 InternalIP.
+                  ID. Default: each node's first IPv4 InternalIP. A node without one uses a hash of its name, which begins with 1
+                  to 126.
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid router ID: spec.routerId must be an IPv4 address such as 192.0.2.1, or empty to use each node's own address"

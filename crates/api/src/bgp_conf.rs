@@ -33,7 +33,8 @@ pub struct BgpConfSpec {
     /// An AS number for each value of the node label `openelb.kubesphere.io/rack`. Other nodes use `as`. Default: none.
     pub as_per_rack: Option<BTreeMap<String, Asn>>,
     /// The BGP router ID, as an IPv4 address. Set it only in a cluster with one node, because each node needs a unique
-    /// ID. Default: each node's first IPv4 InternalIP.
+    /// ID. Default: each node's first IPv4 InternalIP. A node without one uses a hash of its name, which begins with 1
+    /// to 126.
     pub router_id: Option<String>,
     /// The v1alpha1 name of `routerId`. Used only if `routerId` is not set.
     #[serde(rename = "routerID")]

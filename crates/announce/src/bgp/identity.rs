@@ -55,15 +55,23 @@ pub(super) fn rack_of<'a>(node: &'a Node, conf: &LocalBgpConfig) -> Option<&'a s
     node.labels.get(RACK).filter(|rack| !rack.is_empty())
 }
 
-/// The router ID of a node: its first IPv4 InternalIP, or else 32 bits of FNV-1a of its name. RFC 6286 only demands
-/// that no other speaker of the AS has the same number.
+/// The router ID of a node: its first IPv4 InternalIP, or else a hash of its name. RFC 6286 only demands that no other
+/// speaker of the AS has the same number.
 #[must_use]
 pub(crate) fn router_id(node: &Node) -> Ipv4Addr {
     let own = node.addresses.iter().find_map(|address| match address {
         IpAddr::V4(address) if !address.is_unspecified() => Some(*address),
         _ => None,
     });
-    own.unwrap_or_else(|| Ipv4Addr::from(fnv32(node.name.as_str()).max(1)))
+    own.unwrap_or_else(|| hashed_router_id(node.name.as_str()))
+}
+
+/// Begins with 1 to 126, because routers that follow RFC 4271 section 6.2 accept only a unicast host address.
+///
+/// Do not change the formula: an upgrade would change the IDs that are in use.
+fn hashed_router_id(name: &str) -> Ipv4Addr {
+    let [first, second, third, fourth] = fnv32(name).to_be_bytes();
+    Ipv4Addr::new((first % 126).saturating_add(1), second, third, fourth)
 }
 
 /// FNV-1a with 32 bits.

@@ -694,16 +694,31 @@ fn rack_has_its_as_number_and_nodes_have_their_router_ids() {
     assert_eq!(own(&snapshot).router_id.to_string(), "10.255.0.1");
 }
 
+fn node_without_ipv4(name: &str) -> ironlb_model::Node {
+    ironlb_model::Node { name: NodeName::from(name), addresses: vec![ip("2001:db8::1")], ..crate::site::node(0) }
+}
+
 #[test]
 fn node_without_ipv4_has_a_unique_router_id() {
-    let node = |name: &str| ironlb_model::Node {
-        name: NodeName::from(name),
-        addresses: vec![ip("2001:db8::1")],
-        ..crate::site::node(0)
-    };
-    // FNV-1a of "a" and of "b", from the reference tables of the hash's authors.
-    assert_eq!(u32::from(router_id(&node("a"))), 0xe40c_292c);
-    assert_eq!(u32::from(router_id(&node("b"))), 0xe70c_2de5);
+    // In the reference tables of FNV-1a, "a" is 0xe40c292c and "b" is 0xe70c2de5. Only the first byte differs here.
+    assert_eq!(u32::from(router_id(&node_without_ipv4("a"))), 0x670c_292c);
+    assert_eq!(u32::from(router_id(&node_without_ipv4("b"))), 0x6a0c_2de5);
+}
+
+#[test]
+fn hashed_router_id_begins_with_1_to_126() {
+    let ids = (0..10_000).map(|n| router_id(&node_without_ipv4(&format!("node{n:02}"))));
+
+    let first_bytes: BTreeSet<u8> = ids.map(|id| id.octets()[0]).collect();
+
+    assert_eq!(first_bytes, (1..=126).collect());
+}
+
+#[test]
+fn internal_ip_is_the_router_id_whatever_its_first_byte() {
+    let node = ironlb_model::Node { addresses: vec![ip("192.0.2.7")], ..crate::site::node(0) };
+
+    assert_eq!(router_id(&node).to_string(), "192.0.2.7");
 }
 
 /// A Service with an address of each family, and the speaker's report about them.

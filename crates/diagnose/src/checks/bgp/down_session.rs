@@ -64,7 +64,8 @@ impl DownSession<'_> {
                 "Configure the router to expect the AS number of the node, or correct `spec.as` of the BgpConf."
             }
             SessionError::BadRouterId => {
-                "Give each node and the router its own router ID: remove `spec.routerId` from the BgpConf."
+                "Give each node and the router its own router ID. If the BgpConf has `spec.routerId`, remove it. \
+                 Otherwise, compare the router's ID with those in `kubectl get speakers -o wide`."
             }
             SessionError::HoldTimerExpired => {
                 "Check the network between the node and the router, and the router's load."
