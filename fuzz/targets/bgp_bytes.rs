@@ -25,7 +25,7 @@ fn drain(peer: &mut Peer, closed: &mut Vec<ConnectionId>) -> Option<ConnectionId
             Output::Connect(id) => connecting = Some(id),
             Output::Write(id, bytes) => {
                 assert!(!closed.contains(&id), "written to after its end");
-                assert!(split(&bytes, u16::MAX).is_ok_and(|frame| frame.is_some()), "what is no message");
+                assert!(split(&bytes).is_ok_and(|frame| frame.is_some()), "what is no message");
             }
             Output::Close(id) => closed.push(id),
             Output::State { .. } | Output::Up(_) | Output::Down(_) | Output::Notice(_) => {}
@@ -35,7 +35,7 @@ fn drain(peer: &mut Peer, closed: &mut Vec<ConnectionId>) -> Option<ConnectionId
 }
 
 fn read_alone(bytes: &[u8], context: UpdateContext) {
-    let Ok(Some(frame)) = split(bytes, u16::MAX) else { return };
+    let Ok(Some(frame)) = split(bytes) else { return };
     assert!(frame.len <= bytes.len());
     match frame.kind {
         MessageKind::Open => {
@@ -46,7 +46,7 @@ fn read_alone(bytes: &[u8], context: UpdateContext) {
         MessageKind::Update => _ = inspect(frame.body, context),
         MessageKind::Notification => {
             if let Some(notification) = Notification::decode(frame.body) {
-                assert_eq!(Notification::decode(&notification.encode(u16::MAX)[19..]), Some(notification.clone()));
+                assert_eq!(Notification::decode(&notification.encode()[19..]), Some(notification.clone()));
                 assert!(!notification.to_string().contains(|c: char| c.is_control()));
             }
         }

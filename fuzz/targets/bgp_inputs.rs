@@ -48,7 +48,7 @@ fn message(number: u8) -> Vec<u8> {
         2 => open(200),
         3 | 4 => keepalive(),
         5 => RouteRefresh { afi: 1, safi: 1, kind: RefreshKind::Request }.encode(),
-        6 => Notification::cease(2).encode(4096),
+        6 => Notification::cease(2).encode(),
         _ => [vec![0xff; 16], vec![0, 23, 2, 0, 0, 0, 0]].concat(),
     }
 }

@@ -262,7 +262,6 @@ impl Config {
         capabilities.push(Capability::RouteRefresh);
         capabilities.push(Capability::EnhancedRouteRefresh);
         capabilities.push(Capability::FourOctetAs(self.local_as.get()));
-        capabilities.push(Capability::ExtendedMessage);
 
         if self.extended_next_hop && self.families.contains_key(&IpFamily::V4) {
             capabilities.push(Capability::ExtendedNextHop(vec![IPV4_VIA_IPV6]));

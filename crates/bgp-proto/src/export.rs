@@ -27,7 +27,7 @@ pub enum Withheld {
     /// Next hop and prefix have different address families, and the peer does not accept this.
     #[error("the peer does not accept a next hop from a different address family than the prefix")]
     NextHopFamily,
-    /// Attributes and one prefix together are longer than the longest message of the session.
+    /// Attributes and one prefix together are longer than the longest message.
     #[error("the attributes do not fit into a message")]
     TooLong,
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 use ironlb_model::Timestamp;
 
 use crate::codec::iana::{cease, error, fsm};
-use crate::codec::{MAX_MESSAGE_LEN, MessageKind, Notification, keepalive};
+use crate::codec::{MessageKind, Notification, keepalive};
 use crate::jitter::Jitter;
 use crate::negotiate::SHORTEST_KEEPALIVE;
 use crate::timers::{Deadlines, Timer};
@@ -109,11 +109,6 @@ pub(crate) struct Fsm {
 }
 
 impl Fsm {
-    /// The length of the longest message that may be sent or received now.
-    pub(crate) fn limit(&self) -> u16 {
-        self.negotiated.as_ref().map_or(MAX_MESSAGE_LEN, |negotiated| negotiated.max_message_len)
-    }
-
     pub(crate) fn is_on(&self, connection: ConnectionId) -> bool {
         self.link.as_ref().is_some_and(|link| link.id == connection)
     }
@@ -432,7 +427,7 @@ impl Fsm {
     /// Sends the NOTIFICATION, closes the connection and changes the state to Idle.
     fn enter_idle(&mut self, context: &mut Context<'_>, reason: DownReason, notification: Option<Notification>) {
         if let Some(notification) = &notification {
-            let message = notification.encode(self.limit());
+            let message = notification.encode();
             self.write(context, message);
         }
         self.close_link(context);

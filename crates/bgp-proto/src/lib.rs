@@ -21,12 +21,12 @@
 //! - RFC 9687: send hold timer;
 //! - RFC 9003: text of a shutdown; RFC 4486, 6608 and 9384: subcodes;
 //! - RFC 1997, 4360 and 8092, and link bandwidth: communities; RFC 8326: graceful shutdown;
-//! - RFC 8654: extended messages; RFC 8950: IPv6 next hops for IPv4 routes;
+//! - RFC 8950: IPv6 next hops for IPv4 routes;
 //! - RFC 7911: several paths for one prefix, sending only;
 //! - RFC 5882: the state of BFD as an input.
 //!
 //! Not implemented: MinRouteAdvertisementInterval (`specs/exceptions` gives the reason), confederations, route
-//! reflection, long-lived graceful restart, roles.
+//! reflection, long-lived graceful restart, roles, extended messages.
 //!
 //! # How to call [`Peer`]
 //!

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ironlb_model::{Asn, IpFamily, PeerAs};
 
 use crate::codec::iana::{IPV4_VIA_IPV6, afi_safi, capability, error, open};
-use crate::codec::{Abilities, MAX_EXTENDED_MESSAGE_LEN, MAX_MESSAGE_LEN, Notification, Open, UpdateContext};
+use crate::codec::{Abilities, Notification, Open, UpdateContext};
 use crate::{Config, RouterId};
 
 /// The shortest time between two KEEPALIVEs (RFC 4271 §4.4).
@@ -53,8 +53,6 @@ pub struct Negotiated {
     pub extended_next_hop: bool,
     /// True if the peer understands BoRR and EoRR, the marks around a route refresh (RFC 7313).
     pub enhanced_route_refresh: bool,
-    /// The longest message in bytes, for both sides.
-    pub max_message_len: u16,
     /// `None` if the peer has no graceful restart capability.
     pub graceful_restart: Option<NegotiatedRestart>,
 }
@@ -163,10 +161,6 @@ pub fn negotiate(config: &Config, theirs: &Open) -> Result<Negotiated, Refusal> 
         //# the Capability Advertisement procedures
         extended_next_hop: config.extended_next_hop && abilities.extended_next_hop.contains(&IPV4_VIA_IPV6),
         enhanced_route_refresh: abilities.enhanced_route_refresh,
-        //= https://www.rfc-editor.org/rfc/rfc8654#section-4
-        //# A BGP speaker MAY send BGP Extended Messages to a peer only if the
-        //# BGP Extended Message Capability was received from that peer.
-        max_message_len: if abilities.extended_message { MAX_EXTENDED_MESSAGE_LEN } else { MAX_MESSAGE_LEN },
         graceful_restart,
     })
 }

@@ -12,7 +12,7 @@ use ironlb_model::{IpFamily, RouteAttributes, RouteKey, Routes};
 
 use crate::codec::attribute::EncodedAttributes;
 use crate::codec::iana::afi_safi;
-use crate::codec::{RefreshKind, RouteRefresh, pack};
+use crate::codec::{MAX_MESSAGE_LEN, RefreshKind, RouteRefresh, pack};
 use crate::export::{Export, encode_attributes};
 use crate::{Negotiated, OwnAddresses, Withheld};
 
@@ -95,10 +95,9 @@ impl Session {
         let encoded = encode_attributes(attributes, family, Export { session: &self.negotiated, own: self.own })?;
 
         let route = std::iter::once(RouteKey::own(longest_prefix(family)));
-        let limit = self.negotiated.max_message_len;
         //= https://www.rfc-editor.org/rfc/rfc4271#section-9.2
         //# the BGP speaker MUST not advertise the route to its peers
-        if pack::announce(family, &encoded, route, self.has_add_path(family), limit).is_none() {
+        if pack::announce(family, &encoded, route, self.has_add_path(family), MAX_MESSAGE_LEN).is_none() {
             return Err(Withheld::TooLong);
         }
         Ok(encoded)
@@ -235,7 +234,12 @@ impl RibOut {
     ///
     /// Call this function only while the socket can take more bytes. Until then, the routes can still change.
     pub fn next_message(&mut self) -> Option<(Vec<u8>, Sent)> {
-        let limit = self.session.as_ref()?.negotiated.max_message_len;
+        self.next_message_within(MAX_MESSAGE_LEN)
+    }
+
+    /// Tests use a short `limit`, so that even a few routes need several messages.
+    fn next_message_within(&mut self, limit: u16) -> Option<(Vec<u8>, Sent)> {
+        self.session.as_ref()?;
         if let Some(family) = self.begin_next_refresh() {
             return Some((encode_mark(family, RefreshKind::Begin), Sent::Mark(family)));
         }

@@ -78,8 +78,6 @@ pub enum Capability {
     EnhancedRouteRefresh,
     /// The AS number in four octets (RFC 6793). The negotiation refuses zero, not the decoder.
     FourOctetAs(u32),
-    /// The speaker accepts messages of up to 65,535 bytes (RFC 8654).
-    ExtendedMessage,
     /// The speaker supports graceful restart (RFC 4724).
     GracefulRestart(GracefulRestart),
     /// AFI, SAFI and AFI of the next hop. The speaker accepts such routes (RFC 8950).
@@ -106,7 +104,6 @@ impl Capability {
             Self::RouteRefresh => (code::ROUTE_REFRESH, Vec::new()),
             Self::EnhancedRouteRefresh => (code::ENHANCED_ROUTE_REFRESH, Vec::new()),
             Self::FourOctetAs(number) => (code::FOUR_OCTET_AS, number.to_be_bytes().to_vec()),
-            Self::ExtendedMessage => (code::EXTENDED_MESSAGE, Vec::new()),
             Self::GracefulRestart(restart) => (code::GRACEFUL_RESTART, restart.encode()),
             Self::ExtendedNextHop(entries) => {
                 let value = entries.iter().flat_map(|(afi, safi, next_hop)| {
@@ -141,7 +138,6 @@ impl Capability {
             code::ROUTE_REFRESH => Self::RouteRefresh,
             code::ENHANCED_ROUTE_REFRESH => Self::EnhancedRouteRefresh,
             code::FOUR_OCTET_AS => Self::FourOctetAs(reader.read_u32()?),
-            code::EXTENDED_MESSAGE => Self::ExtendedMessage,
             code::GRACEFUL_RESTART => Self::GracefulRestart(GracefulRestart::read(&mut reader)?),
             code::EXTENDED_NEXT_HOP => {
                 let mut entries = Vec::new();
@@ -173,7 +169,6 @@ pub(crate) struct Abilities {
     pub route_refresh: bool,
     pub enhanced_route_refresh: bool,
     pub four_octet_as: Option<u32>,
-    pub extended_message: bool,
     pub graceful_restart: Option<GracefulRestart>,
     pub extended_next_hop: BTreeSet<(u16, u16, u16)>,
     pub add_path_receive: BTreeSet<(u16, u8)>,
@@ -190,7 +185,6 @@ impl Abilities {
                 Capability::RouteRefresh => all.route_refresh = true,
                 Capability::EnhancedRouteRefresh => all.enhanced_route_refresh = true,
                 Capability::FourOctetAs(number) => all.four_octet_as = Some(*number),
-                Capability::ExtendedMessage => all.extended_message = true,
                 //= https://www.rfc-editor.org/rfc/rfc4724#section-3
                 //# If more than one instance of the Graceful Restart Capability is
                 //# carried in the capability advertisement, the receiver of the

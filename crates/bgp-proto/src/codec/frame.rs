@@ -5,11 +5,8 @@ use super::iana::message;
 /// The length of the header: marker, length and type (RFC 4271 §4.1).
 pub(super) const HEADER_LEN: usize = 19;
 
-/// The longest message in bytes, if the peer does not support extended messages (RFC 8654).
+/// The longest message in bytes (RFC 4271 §4.1).
 pub const MAX_MESSAGE_LEN: u16 = 4096;
-
-/// The longest extended message in bytes (RFC 8654).
-pub(crate) const MAX_EXTENDED_MESSAGE_LEN: u16 = u16::MAX;
 
 const MARKER: [u8; 16] = [0xff; 16];
 
@@ -80,14 +77,10 @@ impl MessageKind {
         }
     }
 
-    const fn max_len(self, limit: u16) -> u16 {
+    const fn max_len(self) -> u16 {
         match self {
             Self::Keepalive => 19,
-            //= https://www.rfc-editor.org/rfc/rfc8654#section-4
-            //# The BGP Extended Message Capability applies to all messages except
-            //# for OPEN and KEEPALIVE messages.
-            Self::Open => MAX_MESSAGE_LEN,
-            Self::Update | Self::Notification | Self::RouteRefresh => limit,
+            Self::Open | Self::Update | Self::Notification | Self::RouteRefresh => MAX_MESSAGE_LEN,
         }
     }
 }
@@ -112,11 +105,11 @@ pub enum HeaderError {
     BadType(u8),
 }
 
-/// Returns the first message of a stream. `None` if it is incomplete. `limit` is the longest message of the session.
+/// Returns the first message of a stream. `None` if it is incomplete.
 ///
 /// # Errors
 /// The header is invalid. It is checked before the body has arrived, so ironlb never waits for a body that is too long.
-pub fn split(stream: &[u8], limit: u16) -> Result<Option<Frame<'_>>, HeaderError> {
+pub fn split(stream: &[u8]) -> Result<Option<Frame<'_>>, HeaderError> {
     let marker = stream.iter().take(MARKER.len());
     if marker.zip(MARKER).any(|(byte, wanted)| *byte != wanted) {
         return Err(HeaderError::NotSynchronized);
@@ -126,12 +119,12 @@ pub fn split(stream: &[u8], limit: u16) -> Result<Option<Frame<'_>>, HeaderError
         return Ok(None);
     };
     let length = u16::from_be_bytes([high, low]);
-    if usize::from(length) < HEADER_LEN || length > limit {
+    if usize::from(length) < HEADER_LEN || length > MAX_MESSAGE_LEN {
         return Err(HeaderError::BadLength(length));
     }
 
     let kind = MessageKind::from_number(number).ok_or(HeaderError::BadType(number))?;
-    if length < kind.min_len() || length > kind.max_len(limit) {
+    if length < kind.min_len() || length > kind.max_len() {
         return Err(HeaderError::BadLength(length));
     }
 
@@ -139,11 +132,11 @@ pub fn split(stream: &[u8], limit: u16) -> Result<Option<Frame<'_>>, HeaderError
     Ok(rest.get(..len.saturating_sub(HEADER_LEN)).map(|body| Frame { kind, body, len }))
 }
 
-/// Adds the header. A body that is too long is cut, but our bodies always fit.
+/// Adds the header. A body that is too long is cut, which happens only to the data of a NOTIFICATION.
 pub(super) fn emit(kind: MessageKind, body: &[u8]) -> Vec<u8> {
-    let longest = usize::from(MAX_EXTENDED_MESSAGE_LEN).saturating_sub(HEADER_LEN);
+    let longest = usize::from(MAX_MESSAGE_LEN).saturating_sub(HEADER_LEN);
     let body = body.get(..longest).unwrap_or(body);
-    let length = u16::try_from(HEADER_LEN.saturating_add(body.len())).unwrap_or(MAX_EXTENDED_MESSAGE_LEN);
+    let length = u16::try_from(HEADER_LEN.saturating_add(body.len())).unwrap_or(MAX_MESSAGE_LEN);
 
     let mut bytes = Vec::with_capacity(usize::from(length));
     //= https://www.rfc-editor.org/rfc/rfc4271#section-4.1

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::frame::{HEADER_LEN, HeaderError, MessageKind, emit};
+use super::frame::{HeaderError, MessageKind, emit};
 use super::iana::{cease, error, fsm, header, open, refresh, update};
 use super::reader::Reader;
 
@@ -94,16 +94,11 @@ impl Notification {
         }
     }
 
-    /// Returns the message with its header. If it is longer than `limit` bytes, the end of the data is left out.
+    /// Returns the message with its header. If it is longer than 4,096 bytes, the end of the data is left out.
     #[must_use]
-    pub fn encode(&self, limit: u16) -> Vec<u8> {
-        //= https://www.rfc-editor.org/rfc/rfc8654#section-5
-        //# if a NOTIFICATION is to be sent to a BGP speaker that has not advertised the
-        //# BGP Extended Message Capability, the size of the message MUST NOT exceed
-        //# 4,096 octets.
-        let room = usize::from(limit).saturating_sub(HEADER_LEN + 2);
+    pub fn encode(&self) -> Vec<u8> {
         let mut body = vec![self.code, self.subcode];
-        body.extend(self.data.iter().take(room));
+        body.extend(&self.data);
         emit(MessageKind::Notification, &body)
     }
 

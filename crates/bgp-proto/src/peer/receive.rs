@@ -45,7 +45,7 @@ impl Peer {
             return None;
         }
 
-        let frame = match split(stream, fsm.limit()) {
+        let frame = match split(stream) {
             Ok(frame) => frame?,
             Err(error) => {
                 self.step(slot, Event::Fault(error.into(), error.notification()));

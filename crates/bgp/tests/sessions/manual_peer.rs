@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use futures::FutureExt as _;
 use ironlb_bgp_proto::Config;
 use ironlb_bgp_proto::codec::{
-    Capability, Inspected, MAX_MESSAGE_LEN, MessageKind, Notification, Open, UpdateContext, inspect, keepalive, split,
+    Capability, Inspected, MessageKind, Notification, Open, UpdateContext, inspect, keepalive, split,
 };
 use ironlb_model::{IpFamily, Prefix};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -97,10 +97,7 @@ impl ManualPeer {
     }
 
     fn open_of(own: (IpAddr, u32), peer_as: u32) -> Vec<u8> {
-        let mut open = Config::new(asn(own.1), asn(peer_as), router_id(own.0)).open(false);
-        // This peer supports only short messages.
-        open.capabilities.retain(|capability| *capability != Capability::ExtendedMessage);
-        open.encode()
+        Config::new(asn(own.1), asn(peer_as), router_id(own.0)).open(false).encode()
     }
 
     pub(crate) fn opened_after_restart(&self) -> bool {
@@ -129,7 +126,7 @@ impl ManualPeer {
 
     pub(crate) async fn next(&mut self) -> Option<Message> {
         loop {
-            if let Some(frame) = split(&self.received, MAX_MESSAGE_LEN).unwrap() {
+            if let Some(frame) = split(&self.received).unwrap() {
                 let message = match frame.kind {
                     MessageKind::Open => Message::Open(Open::decode(frame.body).unwrap()),
                     MessageKind::Update => {

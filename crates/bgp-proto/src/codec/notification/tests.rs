@@ -76,11 +76,8 @@ fn every_registered_subcode_has_a_name() {
     }
 }
 
-//= https://www.rfc-editor.org/rfc/rfc8654#section-5
-//= type=test
-//# the size of the message MUST NOT exceed 4,096 octets.
 #[test]
 fn data_that_does_not_fit_is_cut() {
-    let message = Notification::new(1, 2, vec![0; 5000]).encode(4096);
+    let message = Notification::new(1, 2, vec![0; 5000]).encode();
     assert_eq!(message.len(), 4096);
 }

@@ -111,7 +111,6 @@ fn capabilities_stay_equal_after_encoding_and_decoding() {
         Capability::RouteRefresh,
         Capability::EnhancedRouteRefresh,
         Capability::FourOctetAs(4_200_000_001),
-        Capability::ExtendedMessage,
         Capability::ExtendedNextHop(vec![(1, 1, 2)]),
         Capability::AddPath(vec![(1, 1, 2), (2, 1, 3)]),
         Capability::GracefulRestart(GracefulRestart {

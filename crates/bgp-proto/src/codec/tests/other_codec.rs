@@ -139,7 +139,7 @@ fn other_codec_reads_our_notifications_and_refreshes() {
     for notification in
         [Notification::shutdown(2, "bye"), Notification::new(1, 2, vec![0, 18]), Notification::new(8, 0, vec![])]
     {
-        let Message::Notification(read) = read(notification.encode(4096)) else { panic!("not a NOTIFICATION") };
+        let Message::Notification(read) = read(notification.encode()) else { panic!("not a NOTIFICATION") };
         assert_eq!(read.code.as_u8(), notification.code);
         assert_eq!(read.subcode, notification.subcode);
         assert_eq!(read.data.to_vec(), notification.data);

@@ -12,7 +12,7 @@ fn hostile() -> impl Strategy<Value = Vec<u8>> {
         opens().prop_map(|open| open.encode()),
         updates(),
         Just(RouteRefresh { afi: 1, safi: 1, kind: RefreshKind::Request }.encode()),
-        proptest::collection::vec(any::<u8>(), 0..40).prop_map(|data| Notification::new(6, 2, data).encode(4096)),
+        proptest::collection::vec(any::<u8>(), 0..40).prop_map(|data| Notification::new(6, 2, data).encode()),
     ];
     let mutated = (valid, changes).prop_map(|(mut bytes, changes)| {
         for (at, to) in changes {
@@ -30,7 +30,6 @@ pub(super) fn opens() -> impl Strategy<Value = Open> {
         family.clone().prop_map(|(afi, safi)| Capability::Multiprotocol { afi, safi }),
         Just(Capability::RouteRefresh),
         Just(Capability::EnhancedRouteRefresh),
-        Just(Capability::ExtendedMessage),
         any::<u32>().prop_map(Capability::FourOctetAs),
         proptest::collection::vec((family.clone(), 0_u8..5), 1..4).prop_map(|all| Capability::AddPath(
             all.into_iter().map(|((afi, safi), mode)| (afi, safi, mode)).collect()
@@ -87,15 +86,15 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases.max(2000), ..ProptestConfig::default() })]
 
     #[test]
-    fn hostile_bytes_never_panic(bytes in hostile(), limit in prop_oneof![Just(4096_u16), Just(u16::MAX)], flags in any::<[bool; 2]>()) {
-        let body = match split(&bytes, limit) {
+    fn hostile_bytes_never_panic(bytes in hostile(), flags in any::<[bool; 2]>()) {
+        let body = match split(&bytes) {
             Ok(Some(frame)) => {
-                prop_assert!(frame.len <= usize::from(limit) && frame.len <= bytes.len());
+                prop_assert!(frame.len <= 4096 && frame.len <= bytes.len());
                 prop_assert_eq!(frame.body.len() + 19, frame.len);
                 frame.body.to_vec()
             }
             Ok(None) => {
-                prop_assert!(bytes.len() < usize::from(limit));
+                prop_assert!(bytes.len() < 4096);
                 bytes.clone()
             }
             Err(wrong) => {
@@ -129,12 +128,9 @@ proptest! {
     #[test]
     fn start_of_a_valid_message_is_never_an_error(open in opens(), at in any::<prop::sample::Index>()) {
         let bytes = open.encode();
-        if bytes.len() > 4096 {
-            return Ok(());
-        }
         let part = &bytes[..at.index(bytes.len())];
-        prop_assert_eq!(split(part, 4096), Ok(None));
-        prop_assert!(split(&bytes, 4096).is_ok_and(|frame| frame.is_some()));
+        prop_assert_eq!(split(part), Ok(None));
+        prop_assert!(split(&bytes).is_ok_and(|frame| frame.is_some()));
     }
 
     #[test]

@@ -99,7 +99,7 @@ fn describe(output: &Output) -> String {
         Output::Connect(_) => "connect".into(),
         Output::Close(_) => "close".into(),
         Output::Write(_, bytes) => {
-            let frame = split(bytes, u16::MAX).expect("a valid header").expect("a complete message");
+            let frame = split(bytes).expect("a valid header").expect("a complete message");
             match frame.kind {
                 MessageKind::Notification => {
                     format!("NOTIFICATION {}/{}", frame.body[0], frame.body[1])

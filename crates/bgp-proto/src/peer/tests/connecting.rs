@@ -48,7 +48,7 @@ fn reconnecting_never_stops() {
         let attempt = test.last_connect().expect("connects");
         test.take_outputs();
         test.put(Input::Connected(attempt));
-        test.receive(attempt, Notification::cease(2).encode(4096));
+        test.receive(attempt, Notification::cease(2).encode());
         test.advance(60 * SECOND);
         assert!(test.last_connect().is_some_and(|next| next != attempt));
     }
@@ -73,7 +73,7 @@ fn router_with_another_session_is_asked_again_after_connect_retry() {
     let mut refuse = |subcode: u8| {
         let attempt = test.last_connect().expect("connects");
         test.put(Input::Connected(attempt));
-        test.receive(attempt, Notification::cease(subcode).encode(4096));
+        test.receive(attempt, Notification::cease(subcode).encode());
         let wait = test.peer.last_down().and_then(|down| down.retry_at).expect("tries again").since(test.now);
         test.advance(wait);
         wait
@@ -93,7 +93,7 @@ fn waits_double_with_each_failure_until_a_long_session() {
     for _ in 0..9 {
         let attempt = test.last_connect().expect("connects");
         test.put(Input::Connected(attempt));
-        test.receive(attempt, Notification::cease(5).encode(4096));
+        test.receive(attempt, Notification::cease(5).encode());
         waits.push(test.peer.last_down().and_then(|down| down.retry_at).expect("tries again").since(test.now));
         test.advance(60 * SECOND);
     }

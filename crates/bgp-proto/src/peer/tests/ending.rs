@@ -15,7 +15,7 @@ fn notification_is_not_answered_with_a_notification() {
         let (mut test, connection) = session;
         let cease = Notification::shutdown(2, "maintenance until noon");
 
-        test.receive(connection, cease.encode(4096));
+        test.receive(connection, cease.encode());
 
         assert_eq!(test.notification_codes(), None);
         assert_eq!(test.peer.state(), State::Idle);

@@ -1,6 +1,9 @@
 //! How a session comes up: valid and invalid OPENs, and answers to invalid or unexpected messages.
 
-use super::test_peer::{TestPeer, Wrote, asn, config, id, message_bytes, routes, their_open, update_message, without};
+use super::test_peer::{
+    EXTENDED_MESSAGE, TestPeer, Wrote, asn, config, id, message_bytes, open_with_extended_messages, routes, their_open,
+    update_message, without,
+};
 use super::*;
 use crate::codec::{Capability, RefreshKind, RouteRefresh, keepalive};
 use crate::{HoldTime, Timing};
@@ -232,8 +235,7 @@ fn invalid_header_is_answered_with_the_wrong_field() {
     ];
 
     for Row { bytes, codes, data } in cases {
-        let open = without(their_open(1), |capability| matches!(capability, Capability::ExtendedMessage));
-        let (mut test, connection) = TestPeer::established(config(), &open);
+        let (mut test, connection) = TestPeer::established(config(), &their_open(1));
 
         test.receive(connection, bytes);
 
@@ -255,32 +257,21 @@ fn unsupported_version_is_answered_with_version_4() {
     assert_eq!(test.notification(), Some(Notification::new(2, 1, vec![0, 4])));
 }
 
-//= https://www.rfc-editor.org/rfc/rfc8654#section-4
-//= type=test
-//# applies to all messages except for OPEN and KEEPALIVE messages.
-//= https://www.rfc-editor.org/rfc/rfc8654#section-4
-//= type=test
-//# MAY send BGP Extended Messages to a peer only if the BGP Extended Message
-//# Capability was received from that peer.
+/// With this capability, routers would send messages that end the session.
 #[test]
-fn extended_messages_need_the_capability_of_the_peer() {
+fn our_open_does_not_offer_extended_messages() {
+    let codes: Vec<u8> = config().open(false).capabilities.iter().map(|capability| capability.to_wire().0).collect();
+
+    assert!(!codes.contains(&EXTENDED_MESSAGE), "{codes:?}");
+}
+
+#[test]
+fn message_above_4096_bytes_ends_the_session_even_if_the_peer_offers_extended_messages() {
     let long = message_bytes(2, &[&[0, 0, 0x20, 0x00], [0xc0, 99, 1, 0].repeat(2048).as_slice()].concat());
-    assert!(long.len() > 8000);
+    let (mut test, connection) = TestPeer::established(config(), &open_with_extended_messages());
 
-    let (mut test, connection) = TestPeer::established(config(), &their_open(1));
-    assert_eq!(test.peer.negotiated().expect("up").max_message_len, u16::MAX);
-    test.receive(connection, long.clone());
-    assert_eq!(test.peer.state(), State::Established);
-
-    let open = without(their_open(1), |capability| matches!(capability, Capability::ExtendedMessage));
-    let (mut test, connection) = TestPeer::established(config(), &open);
-    assert_eq!(test.peer.negotiated().expect("up").max_message_len, 4096);
     test.receive(connection, long);
-    assert_eq!(test.notification_codes(), Some((1, 2)));
 
-    // An OPEN is never an extended message.
-    let (mut test, connection) = TestPeer::open_sent(config());
-    test.receive(connection, message_bytes(1, &[0; 5000]));
     assert_eq!(test.notification_codes(), Some((1, 2)));
 }
 

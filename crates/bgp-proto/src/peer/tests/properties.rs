@@ -64,7 +64,7 @@ fn message(number: u8) -> Vec<u8> {
         3..=5 => keepalive(),
         6 => update_message(3),
         7 => RouteRefresh { afi: 1, safi: 1, kind: RefreshKind::Request }.encode(),
-        8 => Notification::cease(2).encode(4096),
+        8 => Notification::cease(2).encode(),
         _ => message_bytes(2, &[0, 0, 0, 0]),
     }
 }
@@ -109,7 +109,7 @@ fn apply(driver: &mut Driver, step: Step) -> Result<(), String> {
 }
 
 fn check_memory(peer: &Peer) -> Result<(), String> {
-    let is_bounded = peer.fsms().filter_map(|fsm| fsm.link.as_ref()).all(|link| link.received.len() <= 65_535);
+    let is_bounded = peer.fsms().filter_map(|fsm| fsm.link.as_ref()).all(|link| link.received.len() <= 4096);
     holds(is_bounded, "more bytes are stored than one message has")
 }
 

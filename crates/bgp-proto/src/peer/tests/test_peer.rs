@@ -31,6 +31,15 @@ pub(crate) fn their_open(last: u8) -> Open {
     Config::new(asn(64_513), asn(64_512), id(last)).open(false)
 }
 
+/// The code of the capability for messages above 4,096 bytes (RFC 8654).
+pub(crate) const EXTENDED_MESSAGE: u8 = 6;
+
+pub(crate) fn open_with_extended_messages() -> Open {
+    let mut open = their_open(1);
+    open.capabilities.push(Capability::Unknown { code: EXTENDED_MESSAGE, value: Vec::new() });
+    open
+}
+
 pub(crate) fn routes(count: u8) -> Arc<Routes> {
     let attributes = Arc::new(RouteAttributes::new(NextHop::Own));
     let keys = (0..count).map(|n| RouteKey::own(Prefix::new([198, 51, 100, n].into(), 32).expect("a prefix")));
@@ -172,7 +181,7 @@ impl TestPeer {
 }
 
 fn message(bytes: &[u8]) -> Wrote {
-    let frame = split(bytes, u16::MAX).expect("a valid header").expect("a complete message");
+    let frame = split(bytes).expect("a valid header").expect("a complete message");
     assert_eq!(frame.len, bytes.len(), "one message in one write");
     match frame.kind {
         MessageKind::Open => Wrote::Open(Open::decode(frame.body).expect("an OPEN")),

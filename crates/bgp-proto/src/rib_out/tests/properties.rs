@@ -87,8 +87,8 @@ fn sessions() -> impl Strategy<Value = Negotiated> {
         proptest::option::of(1_u8..4).prop_map(|most| NegotiatedFamily { add_path: most.and_then(NonZeroU8::new) }),
         1..=2,
     );
-    (asns(), asns(), families, any::<[bool; 3]>(), 230_u16..400).prop_map(
-        |(local_as, peer_as, families, [four, extended, enhanced], limit)| Negotiated {
+    (asns(), asns(), families, any::<[bool; 3]>()).prop_map(
+        |(local_as, peer_as, families, [four, extended, enhanced])| Negotiated {
             local_as,
             peer_as,
             local_id: RouterId::new([192, 0, 2, 1].into()).expect("not zero"),
@@ -99,11 +99,14 @@ fn sessions() -> impl Strategy<Value = Negotiated> {
             families,
             extended_next_hop: extended,
             enhanced_route_refresh: enhanced,
-            // Short, so that even a few routes need several messages.
-            max_message_len: limit,
             graceful_restart: None,
         },
     )
+}
+
+/// Limits for the length of a message. They are short, so that even a few routes need several messages.
+fn limits() -> impl Strategy<Value = u16> {
+    230_u16..400
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -117,12 +120,17 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..20)
 }
 
-type Next = fn(&mut RibOut) -> Option<(Vec<u8>, Sent)>;
+type Next = fn(&mut RibOut, u16) -> Option<(Vec<u8>, Sent)>;
 
 /// Applies all steps. Then compares the peer's table with the desired routes.
-fn run(session: &Negotiated, mut own: OwnAddresses, steps: Vec<Step>, next: Next) -> Result<(), TestCaseError> {
+fn run(
+    session: &Negotiated,
+    limit: u16,
+    mut own: OwnAddresses,
+    steps: Vec<Step>,
+    next: Next,
+) -> Result<(), TestCaseError> {
     let session = Arc::new(session.clone());
-    let limit = session.max_message_len;
     let mut rib = RibOut::new();
     rib.start(Arc::clone(&session), own);
     let mut peer = ModelPeer::new(&session);
@@ -135,7 +143,7 @@ fn run(session: &Negotiated, mut own: OwnAddresses, steps: Vec<Step>, next: Next
                 rib.set_desired(Arc::clone(&desired));
             }
             Step::Read(messages) => {
-                for (message, _) in std::iter::from_fn(|| next(&mut rib)).take(messages) {
+                for (message, _) in std::iter::from_fn(|| next(&mut rib, limit)).take(messages) {
                     peer.read(&message, limit);
                 }
             }
@@ -156,7 +164,7 @@ fn run(session: &Negotiated, mut own: OwnAddresses, steps: Vec<Step>, next: Next
         prop_assert!(rib.pending() <= desired.len() + peer.table.len());
         prop_assert!(rib.entries.len() <= desired.len() + peer.table.len());
     }
-    for (message, _) in std::iter::from_fn(|| next(&mut rib)).take(1000) {
+    for (message, _) in std::iter::from_fn(|| next(&mut rib, limit)).take(1000) {
         peer.read(&message, limit);
     }
     prop_assert!(rib.is_drained());
@@ -179,14 +187,16 @@ fn run(session: &Negotiated, mut own: OwnAddresses, steps: Vec<Step>, next: Next
 proptest! {
     #[test]
     fn peer_ends_with_the_desired_table(
-        session in sessions(), own in own_addresses(), steps in steps()
+        session in sessions(), limit in limits(), own in own_addresses(), steps in steps()
     ) {
-        run(&session, own, steps, RibOut::next_message)?;
+        run(&session, limit, own, steps, RibOut::next_message_within)?;
     }
 
     /// The number of messages is limited by the number of different attributes and the length of messages.
     #[test]
-    fn first_table_needs_few_messages(session in sessions(), own in own_addresses(), routes in routes()) {
+    fn first_table_needs_few_messages(
+        session in sessions(), limit in limits(), own in own_addresses(), routes in routes()
+    ) {
         let session = Arc::new(session);
         let mut rib = RibOut::new();
         rib.set_desired(Arc::new(routes.clone()));
@@ -194,11 +204,11 @@ proptest! {
         let mut peer = ModelPeer::new(&session);
 
         let mut full = 0;
-        while let Some((message, sent)) = rib.next_message() {
-            peer.read(&message, session.max_message_len);
+        while let Some((message, sent)) = rib.next_message_within(limit) {
+            peer.read(&message, limit);
             // If more routes with the same attributes follow, the message has no room for one more prefix: at most 4 +
             // 1 + 16 bytes.
-            full += usize::from(matches!(sent, Sent::Announced(_)) && message.len() + 21 > usize::from(session.max_message_len));
+            full += usize::from(matches!(sent, Sent::Announced(_)) && message.len() + 21 > usize::from(limit));
         }
 
         let mut sets = Vec::new();
@@ -216,7 +226,7 @@ proptest! {
     fn new_path_is_sent_before_old_path_is_withdrawn(from in 0_u32..8, by in 1_u32..8, limit in 100_u16..200) {
         let to = (from + by) % 8;
         let most = NegotiatedFamily { add_path: NonZeroU8::new(4) };
-        let (mut rib, mut peer, session) = several_paths(most, limit);
+        let (mut rib, mut peer) = several_paths(most);
         let route = |path| {
             let attributes = Arc::new(RouteAttributes::new(NextHop::Own));
             let keys = (0..40_u8).map(|n| RouteKey { prefix: host(n), path_id: path });
@@ -225,8 +235,8 @@ proptest! {
 
         for path in [from, to] {
             rib.set_desired(route(path));
-            while let Some((message, _)) = rib.next_message() {
-                peer.read(&message, session.max_message_len);
+            while let Some((message, _)) = rib.next_message_within(limit) {
+                peer.read(&message, limit);
             }
         }
 
@@ -239,7 +249,7 @@ fn host(n: u8) -> ironlb_model::Prefix {
     ironlb_model::Prefix::new([198, 51, 100, n].into(), 32).expect("a prefix")
 }
 
-fn several_paths(family: NegotiatedFamily, limit: u16) -> (RibOut, ModelPeer, Arc<Negotiated>) {
+fn several_paths(family: NegotiatedFamily) -> (RibOut, ModelPeer) {
     let number = |n| Asn::new(n).expect("not zero");
     let session = Arc::new(Negotiated {
         local_as: number(64_512),
@@ -252,20 +262,19 @@ fn several_paths(family: NegotiatedFamily, limit: u16) -> (RibOut, ModelPeer, Ar
         families: BTreeMap::from([(IpFamily::V4, family)]),
         extended_next_hop: false,
         enhanced_route_refresh: true,
-        max_message_len: limit,
         graceful_restart: None,
     });
     let own = OwnAddresses { ipv4: Some([192, 0, 2, 1].into()), ..OwnAddresses::default() };
     let mut rib = RibOut::new();
     rib.start(Arc::clone(&session), own);
     let peer = ModelPeer::new(&session);
-    (rib, peer, session)
+    (rib, peer)
 }
 
 /// Intended error: old changes are sent, as from a queue, although newer changes replaced them.
-fn next_from_queue(rib: &mut RibOut) -> Option<(Vec<u8>, Sent)> {
+fn next_from_queue(rib: &mut RibOut, limit: u16) -> Option<(Vec<u8>, Sent)> {
     let before = rib.clone();
-    let (message, sent) = rib.next_message()?;
+    let (message, sent) = rib.next_message_within(limit)?;
     if let (Sent::Withdrawn(_), Some(_)) = (sent, before.announce.first_key_value()) {
         // The pending announcements are lost.
         rib.announce.clear();
@@ -274,11 +283,11 @@ fn next_from_queue(rib: &mut RibOut) -> Option<(Vec<u8>, Sent)> {
 }
 
 /// Intended error: after a route refresh, the peer's table counts as empty, so withdrawals are lost.
-fn next_without_withdrawals(rib: &mut RibOut) -> Option<(Vec<u8>, Sent)> {
+fn next_without_withdrawals(rib: &mut RibOut, limit: u16) -> Option<(Vec<u8>, Sent)> {
     for (key, _) in rib.entries.iter().filter(|(_, entry)| entry.held == Held::Unknown && entry.wanted.is_none()) {
         rib.withdraw.remove(key);
     }
-    rib.next_message()
+    rib.next_message_within(limit)
 }
 
 #[test]
@@ -290,8 +299,8 @@ fn property_detects_a_queue_and_a_lost_withdrawal() {
             failure_persistence: None,
             ..ProptestConfig::default()
         });
-        let all = (sessions(), own_addresses(), steps());
-        let found = runner.run(&all, |(session, own, steps)| run(&session, own, steps, broken));
+        let all = (sessions(), limits(), own_addresses(), steps());
+        let found = runner.run(&all, |(session, limit, own, steps)| run(&session, limit, own, steps, broken));
         assert!(found.is_err());
     }
 }

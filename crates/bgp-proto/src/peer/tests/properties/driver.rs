@@ -69,10 +69,7 @@ impl Driver {
                 }
                 Output::Write(id, bytes) => {
                     holds(self.open.contains(&id), "bytes are written to a closed connection")?;
-                    holds(
-                        split(&bytes, u16::MAX).is_ok_and(|frame| frame.is_some()),
-                        "the written bytes are not a message",
-                    )?;
+                    holds(split(&bytes).is_ok_and(|frame| frame.is_some()), "the written bytes are not a message")?;
                 }
                 Output::Close(id) => {
                     // `Output::Close` is also allowed after `Input::Closed`.
