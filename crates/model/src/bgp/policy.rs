@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
-use regex::Regex;
+use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 
 use crate::{Asn, IpFamily, Prefix};
@@ -169,7 +169,8 @@ impl SetOption {
     }
 }
 
-/// A regular expression. Two are equal if their texts are equal.
+/// A regular expression. As in GoBGP, classes such as `\d` have only ASCII characters. Two expressions are equal if
+/// their texts are equal.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Pattern(Regex);
@@ -181,7 +182,7 @@ impl Pattern {
     /// The text is not a regular expression, or the compiled expression needs more than 64 KiB.
     pub fn new(text: &str) -> Result<Self, String> {
         // 64 KiB, chosen: a set of hundreds of AS numbers fits, and no expression fills the speaker's memory.
-        let built = regex::RegexBuilder::new(text).size_limit(64 * 1024).build();
+        let built = RegexBuilder::new(text).unicode(false).size_limit(64 * 1024).build();
         built.map(Self).map_err(|error| match error {
             regex::Error::CompiledTooBig(_) => "it is too large".to_owned(),
             _ => "it is not a valid regular expression".to_owned(),
@@ -191,7 +192,7 @@ impl Pattern {
     /// True if the expression matches a part of the text.
     #[must_use]
     pub fn is_match(&self, text: &str) -> bool {
-        self.0.is_match(text)
+        self.0.is_match(text.as_bytes())
     }
 }
 

@@ -84,6 +84,14 @@ fn each_condition_holds_for_what_it_names() {
     }
 }
 
+/// With Unicode classes, each of these patterns would be too large.
+#[test]
+fn patterns_have_the_ascii_classes_of_gobgp() {
+    for text in [r"^\d{1,10}:\d{1,10}$", r"^\w+:\w+$", r"(?i)^\w+\b.\w+$"] {
+        assert!(holds(RouteCondition::Community(MatchOption::Any, vec![pattern(text)])), "{text}");
+    }
+}
+
 #[test]
 fn each_action_changes_what_it_names() {
     let change =
