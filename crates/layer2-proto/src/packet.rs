@@ -47,7 +47,7 @@ impl Packet {
         Ok((header, packet))
     }
 
-    /// A probe that checks whether `address` is free. It changes no host's table of neighbors.
+    /// A probe that checks whether `address` is free. It has no source that hosts could learn.
     #[must_use]
     pub fn probe(mac: MacAddr, address: IpAddr) -> Self {
         match address {

@@ -68,6 +68,9 @@ pub struct Packet {
     pub destination: Ipv6Addr,
     /// The address that is solicited or advertised.
     pub target: Ipv6Addr,
+    /// The Override flag of an advertisement: receivers replace the MAC address in their neighbor entry. False in a
+    /// solicitation.
+    pub overrides: bool,
 }
 
 impl Packet {
@@ -134,7 +137,16 @@ impl Packet {
         if !is_valid || fields.get_icmpv6_code().0 != 0 || target.is_multicast() || source.is_multicast() {
             return Err(DropReason::InvalidNdp);
         }
-        Ok(Self { kind, sender_mac: link_layer_address.unwrap_or(frame_source), source, destination, target })
+
+        let overrides = kind == Kind::Advertisement && fields.get_flags() & NeighborAdvertFlags::Override != 0;
+        Ok(Self {
+            kind,
+            sender_mac: link_layer_address.unwrap_or(frame_source),
+            source,
+            destination,
+            target,
+            overrides,
+        })
     }
 
     /// The frame with this packet. It goes to `station`, or to the Ethernet group of the IPv6 destination.
@@ -202,10 +214,11 @@ impl Packet {
     /// as its router.
     fn flags(&self) -> u8 {
         let solicited = if self.destination.is_multicast() { 0 } else { NeighborAdvertFlags::Solicited };
-        NeighborAdvertFlags::Override | solicited
+        let overrides = if self.overrides { NeighborAdvertFlags::Override } else { 0 };
+        solicited | overrides
     }
 
-    /// A probe that checks whether `address` is free (RFC 4862 section 5.4.2). It changes no host's neighbor table.
+    /// A probe that checks whether `address` is free (RFC 4862 section 5.4.2). It has no source that hosts could learn.
     #[must_use]
     pub fn probe(mac: MacAddr, address: Ipv6Addr) -> Self {
         Self {
@@ -214,6 +227,7 @@ impl Packet {
             source: Ipv6Addr::UNSPECIFIED,
             destination: solicited_node_group(address),
             target: address,
+            overrides: false,
         }
     }
 
@@ -226,14 +240,26 @@ impl Packet {
         //# advertisement to the all-nodes address.  Otherwise, the node MUST set
         //# the Solicited flag to one and unicast the advertisement to the Source
         //# Address of the solicitation.
-        let destination = if self.source.is_unspecified() { ALL_NODES } else { self.source };
-        Self { destination, ..Self::announcement(mac, self.target) }
+        if self.source.is_unspecified() {
+            // The same section recommends Override. But all hosts receive this answer, so with two owners, each probe
+            // would move all clients from one node to the other.
+            Self { overrides: false, ..Self::announcement(mac, self.target) }
+        } else {
+            Self { destination: self.source, ..Self::announcement(mac, self.target) }
+        }
     }
 
     /// The unsolicited advertisement of `vip` (RFC 4861 section 7.2.6).
     #[must_use]
     pub fn announcement(mac: MacAddr, vip: Ipv6Addr) -> Self {
-        Self { kind: Kind::Advertisement, sender_mac: mac, source: vip, destination: ALL_NODES, target: vip }
+        Self {
+            kind: Kind::Advertisement,
+            sender_mac: mac,
+            source: vip,
+            destination: ALL_NODES,
+            target: vip,
+            overrides: true,
+        }
     }
 }
 

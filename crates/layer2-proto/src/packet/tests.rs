@@ -2,11 +2,13 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use ironlb_model::Timestamp;
 use proptest::prelude::*;
 
 use super::arp::Operation;
 use super::ndp::{Kind, solicited_node_group};
 use super::*;
+use crate::responder::{Config, Input, Output, PacketType, Responder};
 
 /// Captured on a veth pair: `arping 192.0.2.1` from 192.0.2.2.
 const ARP_REQUEST: [u8; 42] = [
@@ -65,6 +67,14 @@ const NDP_ANNOUNCEMENT: [u8; 86] = [
     0x21, 0x20, 0x00, 0x00, 0x00, 0x20, 0x01, 0x0d, 0xb8, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
     0x00, 0x01, 0x02, 0x01, 0x02, 0x00, 0x00, 0x00, 0x00, 0x0a,
 ];
+/// [`NDP_ANNOUNCEMENT`] without the Override flag: the flags are 0x00 instead of 0x20, and the checksum follows.
+const NDP_ANSWER_TO_PROBE: [u8; 86] = [
+    0x33, 0x33, 0x00, 0x00, 0x00, 0x01, 0x02, 0x00, 0x00, 0x00, 0x00, 0x0a, 0x86, 0xdd, 0x60, 0x00, 0x00, 0x00, 0x00,
+    0x20, 0x3a, 0xff, 0x20, 0x01, 0x0d, 0xb8, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01,
+    0xff, 0x02, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x88, 0x00, 0x19,
+    0x22, 0x00, 0x00, 0x00, 0x00, 0x20, 0x01, 0x0d, 0xb8, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
+    0x00, 0x01, 0x02, 0x01, 0x02, 0x00, 0x00, 0x00, 0x00, 0x0a,
+];
 
 const HERE: MacAddr = MacAddr([2, 0, 0, 0, 0, 0x0a]);
 const THERE: MacAddr = MacAddr([2, 0, 0, 0, 0, 0x0b]);
@@ -93,6 +103,7 @@ fn captured_requests_are_read() {
         source: THERE_V6,
         destination: "ff02::1:ff00:1".parse().unwrap(),
         target: HERE_V6,
+        overrides: false,
     });
 
     assert_eq!(Packet::parse_frame(&ARP_REQUEST), Ok((Header { destination: MacAddr::BROADCAST, source: THERE }, arp)));
@@ -136,9 +147,50 @@ fn answers_equal_the_kernels_answers() {
 /// RFC 4861 section 7.2.4: "If the source of the solicitation is the unspecified address, the node MUST set the
 /// Solicited flag to zero and multicast the advertisement to the all-nodes address."
 #[test]
-fn ndp_probe_is_answered_to_all_nodes() {
+fn ndp_probe_is_answered_to_all_nodes_without_override() {
     let probe = Packet::probe(THERE, HERE_V6.into());
-    assert_eq!(probe.answer(HERE).frame_to(THERE).as_bytes(), NDP_ANNOUNCEMENT);
+    assert_eq!(probe.answer(HERE).frame_to(THERE).as_bytes(), NDP_ANSWER_TO_PROBE);
+}
+
+#[test]
+fn responder_clears_override_only_in_the_answer_to_a_probe() {
+    struct Row<'a> {
+        form: &'static str,
+        input: Input<'a>,
+        expected: [u8; 86],
+    }
+    let vip = IpAddr::V6(HERE_V6);
+    let probe = Packet::probe(THERE, vip).frame_to(MacAddr::BROADCAST);
+    let received = |bytes| Input::Frame { bytes, packet_type: PacketType::Multicast };
+    let rows = [
+        Row { form: "announcement", input: Input::Announce([vip].into()), expected: NDP_ANNOUNCEMENT },
+        Row { form: "refresh", input: Input::Refresh { vip, round: 0 }, expected: NDP_ANNOUNCEMENT },
+        Row { form: "defense", input: Input::Defend([vip].into()), expected: NDP_ANNOUNCEMENT },
+        Row { form: "answer to a request", input: received(&NDP_REQUEST[..]), expected: NDP_ANSWER },
+        Row { form: "answer to a probe", input: received(probe.as_bytes()), expected: NDP_ANSWER_TO_PROBE },
+    ];
+
+    for Row { form, input, expected } in rows {
+        let mut responder = idle_responder(vip);
+
+        responder.handle_input(Timestamp::from_millis(60_000), input);
+
+        let Some(Output::Send { frame, .. }) = responder.poll_output() else { panic!("no {form}") };
+        assert_eq!(frame.as_bytes(), expected, "{form}");
+    }
+}
+
+/// A responder at [`HERE`] that has sent all announcements of this vip.
+fn idle_responder(vip: IpAddr) -> Responder {
+    let mut responder = Responder::new(Config::default());
+    for input in [Input::SetMac(Some(HERE)), Input::SetLink { up: true }, Input::SetVips([vip].into())] {
+        responder.handle_input(Timestamp::ZERO, input);
+    }
+    while let Some(due) = responder.poll_timeout() {
+        responder.handle_timeout(due);
+    }
+    while responder.poll_output().is_some() {}
+    responder
 }
 
 #[test]
@@ -334,14 +386,15 @@ fn any_packet() -> impl Strategy<Value = Packet> {
         })),
         (any_mac(), unicast()).prop_map(|(mac, target)| Packet::probe(mac, target.into())),
         (any_mac(), unicast()).prop_map(|(mac, vip)| Packet::Ndp(ndp::Packet::announcement(mac, vip))),
-        (any_mac(), unicast(), unicast(), any::<bool>(), any::<bool>()).prop_map(
-            |(sender_mac, source, target, is_request, to_group)| {
+        (any_mac(), unicast(), unicast(), any::<[bool; 3]>()).prop_map(
+            |(sender_mac, source, target, [is_request, to_group, overrides])| {
                 let (kind, group) = match is_request {
                     true => (Kind::Solicitation, solicited_node_group(target)),
                     false => (Kind::Advertisement, Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1)),
                 };
                 let destination = if to_group { group } else { target };
-                Packet::Ndp(ndp::Packet { kind, sender_mac, source, destination, target })
+                let overrides = overrides && !is_request;
+                Packet::Ndp(ndp::Packet { kind, sender_mac, source, destination, target, overrides })
             }
         ),
     ]
