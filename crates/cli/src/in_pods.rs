@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use ironlb_host::runtime;
 use ironlb_telemetry::Endpoint;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::{COMMIT, runtime};
+use crate::COMMIT;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {

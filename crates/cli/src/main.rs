@@ -23,6 +23,7 @@ mod tone;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use ironlb_host::runtime;
 
 use crate::docs::help_footer;
 
@@ -110,11 +111,6 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Crds(command) => runtime()?.block_on(crds::run(command)),
     };
     done.map(|()| ExitCode::SUCCESS)
-}
-
-/// Two worker threads, so that one blocked thread does not stop the process. More would only cost memory.
-fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
-    Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?)
 }
 
 #[cfg(test)]

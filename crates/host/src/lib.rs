@@ -26,6 +26,7 @@ pub mod policy_routing;
 mod raw;
 #[cfg(target_os = "linux")]
 pub mod route;
+mod runtime;
 #[cfg(target_os = "linux")]
 pub mod thread;
 
@@ -34,3 +35,4 @@ pub use backoff::Backoff;
 pub use cpu_share::CpuShare;
 pub use incarnation::incarnation;
 pub use panics::{essential_task, essential_thread};
+pub use runtime::runtime;

@@ -303,7 +303,8 @@ impl Lans {
 
 /// The kernel needs 12 ms to close one packet socket (measured). With many LANs, the hellos would be late.
 fn close_in_background(sockets: impl Send + 'static) {
-    tokio::task::spawn_blocking(move || drop(sockets));
+    // On a node without a free process ID, the sockets close in this thread. `spawn_blocking` would panic there.
+    let _ = std::thread::Builder::new().spawn(move || drop(sockets));
 }
 
 fn parse_hello(frame: &[u8]) -> Option<Vec<u8>> {
@@ -417,5 +418,26 @@ impl Listener {
             }
         }
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ironlb_testkit::without_threads;
+
+    use super::*;
+
+    #[test]
+    fn sockets_are_closed_on_a_node_without_free_process_ids() {
+        without_threads::run(|| {
+            // The thread of the hellos has such a runtime.
+            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+            let sockets = Arc::new(());
+            let still_open = Arc::downgrade(&sockets);
+
+            runtime.block_on(async { close_in_background(sockets) });
+
+            assert!(still_open.upgrade().is_none());
+        });
     }
 }

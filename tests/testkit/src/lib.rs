@@ -12,6 +12,8 @@ pub mod rerun;
 pub mod site;
 #[cfg(target_os = "linux")]
 pub mod without_ipv6;
+#[cfg(target_os = "linux")]
+pub mod without_threads;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
