@@ -119,12 +119,8 @@ async fn wait_for_task_exit(
 /// Returns after `shutdown`, as soon as no write is in flight.
 async fn lead_whenever_elected(context: Context, mut leadership: Leadership, shutdown: &CancellationToken) {
     loop {
-        let term = tokio::select! {
-            () = shutdown.cancelled() => return,
-            term = leadership.gained() => term,
-        };
-        // The election task has ended. `run` detects this too.
-        let Some(term) = term else { return };
+        // `run` also detects that the election task has ended.
+        let Some(term) = next_term(leadership.gained(), shutdown).await else { return };
         info!(was_free = term.was_free, "became the leader");
         context.metrics.record_term_start();
 
@@ -142,6 +138,16 @@ async fn lead_whenever_elected(context: Context, mut leadership: Leadership, shu
             }
         }
         context.metrics.record_term_end();
+    }
+}
+
+/// `None` after `shutdown`, or if the election task has ended.
+async fn next_term<T>(gained: impl Future<Output = Option<T>>, shutdown: &CancellationToken) -> Option<T> {
+    tokio::select! {
+        // A leader that stops still holds the Lease, so both branches are ready.
+        biased;
+        () = shutdown.cancelled() => None,
+        term = gained => term,
     }
 }
 
@@ -167,5 +173,21 @@ fn unexpected_end(ended: Option<Result<&'static str, tokio::task::JoinError>>) -
         Some(Ok(task)) => anyhow::anyhow!("task exited unexpectedly: {task}"),
         Some(Err(error)) => anyhow::Error::new(error).context("a task failed"),
         None => anyhow::anyhow!("all tasks exited unexpectedly"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn leader_that_stops_begins_no_new_term() {
+        let shutdown = CancellationToken::new();
+        shutdown.cancel();
+
+        // One attempt could pass by chance.
+        for _ in 0..100 {
+            assert_eq!(next_term(async { Some("term") }, &shutdown).await, None);
+        }
     }
 }
