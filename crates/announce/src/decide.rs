@@ -126,11 +126,12 @@ fn bgp_causes_to_report(
 /// True if BGP waits until a node has probed a new vip in Layer 2. A route would take the traffic of another host with
 /// this address.
 ///
-/// If no node may answer for the vip, none can probe it. A node on another LAN hears no owner, and waits until the vip
-/// is no longer new.
+/// If no node may answer for the vip, none can probe it, so BGP does not wait. But it does wait if the Eip is gone,
+/// because the deletion may have ended the probes. A node on another LAN hears no owner, and waits until the vip is no
+/// longer new.
 fn waits_for_probe(vip: &Vip<'_>, layer2: &Layer2Decision, view: &LocalView, memory: &Memory) -> bool {
     vip.is_new
-        && layer2.election_of(vip.address).is_some_and(|election| !election.nodes.is_empty())
+        && layer2.election_of(vip.address).is_some_and(|election| !election.nodes.is_empty() || vip.outlives_eip)
         && !view.owners.contains_key(&vip.address)
         && !memory.advertised.contains(&vip.address)
 }

@@ -20,7 +20,9 @@ pub struct Vip<'a> {
     pub holders: Holders<'a>,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub eip: Option<Arc<Eip>>,
-    /// True if no node has announced the vip yet, and the Eip forbids conflicts with other hosts.
+    /// True if the snapshot has no Eip for the address.
+    pub outlives_eip: bool,
+    /// True if no node has announced the vip yet, and no Eip has allowed conflicts with other hosts.
     pub is_new: bool,
     /// The node that has this address itself.
     pub node: Option<&'a NodeName>,
@@ -120,12 +122,15 @@ fn vip_of<'a>(
         return None;
     }
 
-    let is_enforced = current_eip.is_some_and(|eip| eip.conflict_detection == ConflictDetection::Enforce);
+    // The deletion of an Eip must not take an address from another host.
+    let is_enforced = known_eip.as_deref().is_none_or(|eip| eip.conflict_detection == ConflictDetection::Enforce);
+    let is_new = is_enforced && holders.served.iter().all(|(service, _)| service.record.unannounced.contains(&address));
     Some(Vip {
         address,
         service,
-        eip: known_eip.or_else(|| reconstruct_deleted_eip(snapshot, service, address).map(Arc::new)),
-        is_new: is_enforced && holders.served.iter().all(|(service, _)| service.record.unannounced.contains(&address)),
+        eip: known_eip.or_else(|| reconstruct_deleted_eip(snapshot, service, address, is_new).map(Arc::new)),
+        outlives_eip: current_eip.is_none(),
+        is_new,
         node: nodes.get(&address).copied(),
         holders,
     })
@@ -149,13 +154,18 @@ fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&E
 /// Otherwise Layer 2 on the nodes' subnets, and BGP elsewhere. The route has the restrictions that the Service shows.
 ///
 /// Only the controller's condition proves that no Eip has the vip: a snapshot may have a Service and not yet its Eip.
-fn reconstruct_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr) -> Option<Eip> {
+fn reconstruct_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr, is_new: bool) -> Option<Eip> {
     if !holder.shows_address_without_eip() {
         return None;
     }
 
     let prefixes = snapshot.speakers.values().flat_map(|report| &report.interfaces).flat_map(|nic| &nic.prefixes);
     let is_on_subnet = prefixes.filter(|prefix| is_subnet(prefix)).any(|prefix| prefix.contains(&vip));
+    if is_new && !is_on_subnet {
+        // Another host may use the address, and only the Eip named the LAN on which to probe it.
+        return None;
+    }
+
     let also_bgp = holder.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::Layer2AndBgp);
     let announcement = if is_on_subnet || also_bgp { Announcement::Layer2 } else { Announcement::Bgp };
     Some(Eip {

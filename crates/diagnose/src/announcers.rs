@@ -68,6 +68,8 @@ pub struct Announcers<'a> {
     /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare
     /// new vips.
     may_omit_new_vips: bool,
+    /// True if a report does not list all vips that its node advertises.
+    omits_advertised: bool,
     /// The vips that an expired report of a Ready node lists, with this node.
     expired: BTreeMap<IpAddr, &'a NodeName>,
     pub(crate) causes: Causes<'a>,
@@ -111,6 +113,7 @@ impl<'a> Announcers<'a> {
             unserved: BTreeMap::new(),
             is_truncated: false,
             may_omit_new_vips: false,
+            omits_advertised: false,
             expired: BTreeMap::new(),
             causes: Causes::new(snapshot),
         };
@@ -152,6 +155,7 @@ impl<'a> Announcers<'a> {
         let omits_advertised =
             report.bgp.advertised_count > u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
         self.is_truncated |= omits_owned || omits_advertised;
+        self.omits_advertised |= omits_advertised;
         if omits_owned && report.owned.len() < SpeakerReport::MAX_OWNED {
             self.may_omit_new_vips = true;
         }
@@ -197,7 +201,9 @@ impl<'a> Announcers<'a> {
             return true;
         }
         let finding = self.finding(vip);
-        if finding.reason == Reason::StatusTruncated && self.causes.eip(vip).is_some_and(Eip::in_layer2) {
+        // Without an Eip the protocol is not known, so the reports must show that no node advertises the vip.
+        let is_probed = self.causes.eip(vip).map_or(!self.omits_advertised, Eip::in_layer2);
+        if finding.reason == Reason::StatusTruncated && is_probed {
             // An owner lists its new vips first. So this vip still waits for its conflict probe.
             return self.may_omit_new_vips;
         }
@@ -247,6 +253,13 @@ impl<'a> Announcers<'a> {
     /// What the condition of this Service says about the vip.
     pub(crate) fn finding_for(&self, vip: &Vip, service: &ServiceId) -> VipFinding<'a> {
         let finding = self.finding(vip);
+        let cannot_probe = matches!(Reason::named(finding.reason), Reason::NoMatchingEip | Reason::InterfaceNotFound);
+        if cannot_probe && !self.is_advertised(vip) && self.causes.was_withheld_for_conflict(vip, service) {
+            // The reason must stay, because it stands in for the record after `kubectl replace`.
+            let message = format!("{}; a host outside the cluster answered an earlier probe", finding.message);
+            return found(ConditionStatus::False, Reason::AddressConflict, message);
+        }
+
         let Some(reports) = self.unserved.get(&(vip.address, service)) else { return finding };
 
         // The report of a dead owner expires only after 40 s.

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_ipam::Vip;
+use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
     Eip, EipName, InterfaceChoice, InterfaceName, Node, NodeName, Prefix, Reason, ReportedInterface, RouteSettings,
-    Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
+    ServiceId, Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
 };
 
 use crate::obstacle::{Obstacle, Protocol, obstacle};
@@ -91,6 +92,13 @@ impl<'a> Causes<'a> {
         }
         let services = self.snapshot.services.values().filter(|service| service.shows_external());
         self.external.get_or_init(|| services.flat_map(|service| service.addresses()).collect()).contains(&vip.address)
+    }
+
+    /// True if no node has announced the vip yet, and the condition of the Service gives a conflict as the reason.
+    pub(crate) fn was_withheld_for_conflict(&self, vip: &Vip, id: &ServiceId) -> bool {
+        let Some(service) = self.snapshot.services.get(id) else { return false };
+        service.record.unannounced.contains(&vip.address)
+            && service.condition(ANNOUNCED).is_some_and(|shown| shown.reason == Reason::AddressConflict)
     }
 
     /// The node that has the vip as its own address on purpose, and true if the node is alive.

@@ -6,6 +6,7 @@ mod lagging;
 mod restore;
 mod settings;
 mod undone;
+mod withheld;
 
 use std::net::IpAddr;
 use std::sync::Arc;

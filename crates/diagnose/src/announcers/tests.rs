@@ -569,6 +569,22 @@ fn vip_stays_new_beside_a_full_list() {
 }
 
 #[test]
+fn vip_without_an_eip_stays_new_beside_a_full_list() {
+    let mut site = holding(&["10.0.0.1"]);
+    site.eips.clear();
+    std::sync::Arc::make_mut(site.services.values_mut().next().unwrap()).record = record(&["10.0.0.1"]);
+    let others: Vec<String> = (0..SpeakerReport::MAX_OWNED).map(|n| format!("fd00::{n:x}")).collect();
+    let owned: Vec<_> = others.iter().map(|vip| (vip.as_str(), "eth0")).collect();
+    add_speaker(&mut site, "n1", &owned, &[]);
+    report(&mut site, "n1").owned_count = 50_000;
+    let record = Record { unannounced: [ip("10.0.0.1")].into(), ..Record::default() };
+
+    let after = Announcers::new(&site).without_announced(record.clone(), &planned(&site).services[0].verdict);
+
+    assert_eq!(after, record);
+}
+
+#[test]
 fn status_is_unknown_if_the_list_is_cut() {
     let mut one = holding(&["10.0.0.1"]);
     add_speaker(&mut one, "n1", &[("10.0.0.7", "eth0")], &[]);
