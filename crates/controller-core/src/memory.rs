@@ -2,7 +2,8 @@
 //!
 //! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader
 //! starts with an empty memory and loses only waits: after failed writes, for a contended status, for the Eip of a
-//! restored Service or of a corrected range. It also does not know the addresses of deleted Services.
+//! restored Service or of a corrected range. It also does not know the addresses of deleted Services, or those
+//! that have just left a node.
 
 mod retries;
 mod rewrites;
@@ -11,7 +12,9 @@ mod warnings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_ipam::{ConflictMemory, CorrectionWaits, DeletedServices, Overlay, Plan, RefusalCause, RestoreWaits};
+use ironlb_ipam::{
+    ConflictMemory, CorrectionWaits, DeletedServices, FloatingAddresses, Overlay, Plan, RefusalCause, RestoreWaits,
+};
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, ServiceId, Snapshot, Timestamp,
     WriteOutcome,
@@ -63,6 +66,7 @@ pub struct Memory {
     events: Vec<Event>,
     restores: RestoreWaits,
     deleted: DeletedServices,
+    floating: FloatingAddresses,
     corrections: CorrectionWaits,
     conflicts: ConflictMemory,
     warnings: Warnings,
@@ -88,6 +92,7 @@ impl Memory {
             events: Vec::new(),
             restores: RestoreWaits::default(),
             deleted: DeletedServices::default(),
+            floating: FloatingAddresses::default(),
             corrections: CorrectionWaits::default(),
             conflicts: ConflictMemory::default(),
             warnings: Warnings::default(),
@@ -193,17 +198,23 @@ impl Memory {
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
             waited: self.restores.observe(snapshot, now),
             former: self.deleted.observe(snapshot, now),
+            floating: self.floating.observe(snapshot, now),
             settled: self.corrections.settled(now),
             written: self.in_flight.services().map(|(id, write)| (id.clone(), write.addresses.clone())).collect(),
         }
     }
 
-    /// Records which Services wait for an Eip with their old address. Returns the time at which the next wait ends.
+    /// Records which Services wait for an Eip with their old address. Returns the time at which the next wait for an
+    /// address ends.
     pub(crate) fn track_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
-        [self.restores.start_waits(plan, now), self.corrections.start_waits(&plan.corrections, now)]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.restores.start_waits(plan, now),
+            self.corrections.start_waits(&plan.corrections, now),
+            self.floating.first_end(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Error if this object must not be written now. The time is the end of the wait; none if a write of the object is

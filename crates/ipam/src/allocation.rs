@@ -65,6 +65,8 @@ pub(crate) struct Allocation<'a> {
 struct Blockers {
     /// True if a conflict blocks an address.
     in_conflict: bool,
+    /// True if an address has just left a node.
+    floating: bool,
     /// The nodes whose reports block the most addresses.
     reporters: Vec<NodeName>,
 }
@@ -352,9 +354,9 @@ impl<'a> Allocation<'a> {
 
         let (used, total) = self.cursor.count_used_cached(part, pool, family, avoid_buggy, &self.taken);
         let reserved = self.pools.pool(eip).size_of(family).saturating_sub(pool.size_of(family));
-        let Blockers { in_conflict, reporters } = self.cached_blockers(eip, family);
+        let Blockers { in_conflict, floating, reporters } = self.cached_blockers(eip, family);
         let eips = vec![self.precedence.name(eip)];
-        Err(RefusalCause::EipFull { eips, used, total, reserved, in_conflict, reporters, not_shared: None })
+        Err(RefusalCause::EipFull { eips, used, total, reserved, in_conflict, floating, reporters, not_shared: None })
     }
 
     /// The address of the deleted Service with this name, if it is one of the free addresses of `pool`.
@@ -383,7 +385,8 @@ impl<'a> Allocation<'a> {
 
         let reporters =
             nodes_by_address_count(&reported).into_iter().take(MAX_REPORTERS).map(|(node, _)| node.clone()).collect();
-        let blockers = Blockers { in_conflict, reporters };
+        let floating = self.taken.has_floating(self.reserved.open(self.pools, eip), family);
+        let blockers = Blockers { in_conflict, floating, reporters };
         self.blockers.insert((eip, family), blockers.clone());
         blockers
     }
@@ -404,13 +407,14 @@ impl<'a> Allocation<'a> {
 fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
     match (before, next) {
         (
-            RefusalCause::EipFull { mut eips, used, total, reserved, in_conflict, mut reporters, not_shared },
+            RefusalCause::EipFull { mut eips, used, total, reserved, in_conflict, floating, mut reporters, not_shared },
             RefusalCause::EipFull {
                 eips: next_eips,
                 used: next_used,
                 total: next_total,
                 reserved: next_reserved,
                 in_conflict: next_in_conflict,
+                floating: next_floating,
                 reporters: mut next_reporters,
                 not_shared: _,
             },
@@ -424,6 +428,7 @@ fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
                 total: total.saturating_add(next_total),
                 reserved: reserved.saturating_add(next_reserved),
                 in_conflict: in_conflict || next_in_conflict,
+                floating: floating || next_floating,
                 reporters,
                 not_shared,
             }

@@ -72,6 +72,8 @@ pub enum RefusalCause {
         reserved: u128,
         /// True if a host outside the cluster uses an address that would otherwise be free.
         in_conflict: bool,
+        /// True if an address would be free, but has just left the interface of a node.
+        floating: bool,
         reporters: Vec<NodeName>,
         /// Why the Service's sharing key gave it no address either.
         not_shared: Option<Box<NotShared>>,
@@ -334,11 +336,14 @@ impl fmt::Display for RefusalCause {
                 f,
                 "every address of Eip {eip} is also in the older Eip {first}; remove the addresses from one of the two"
             ),
-            Self::EipFull { eips, used, total, reserved, in_conflict, reporters, not_shared } => {
+            Self::EipFull { eips, used, total, reserved, in_conflict, floating, reporters, not_shared } => {
                 let names: Vec<&str> = eips.iter().map(EipName::as_str).collect();
                 write!(f, "no free address: {used} of {total} in use in Eip {}", names.join(", "))?;
                 if *in_conflict {
                     f.write_str(" or used by a host outside the cluster (condition AddressConflict)")?;
+                }
+                if *floating {
+                    f.write_str(" or on a node in the last five minutes")?;
                 }
                 if *reserved > 0 {
                     write!(f, ", {reserved} more reserved (spec.reservations)")?;

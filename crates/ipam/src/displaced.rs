@@ -102,7 +102,7 @@ impl<'a> Suggestions<'a> {
     fn is_available(&self, address: IpAddr) -> bool {
         let Allocation { overlay, taken, .. } = &self.allocation;
         taken.is_free(address)
-            && !taken.is_blocked(address)
+            && !taken.is_skipped(address)
             && !overlay.conflicts.contains_key(&address)
             && !is_buggy(address)
     }

@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ironlb_model::{
     AddressRange, Eip, EipIndex, EipName, InterfaceChoice, InterfaceName, NamespaceName, Neighbor, NodeName, Pool,
-    Pools, Prefix, Service, ServiceId, Snapshot, is_subnet,
+    Pools, Prefix, Service, ServiceId, Snapshot, SpeakerReport, is_subnet,
 };
 
 use crate::binding::matches_namespace;
@@ -184,16 +184,11 @@ impl Users<'_> {
             for gateway in &report.gateways {
                 self.add_certain(*gateway, || User::Gateway(node.name.clone()));
             }
-            for address in &report.other_addresses {
-                self.add_uncertain(*address, || User::OtherInterface(node.name.clone()));
-            }
-
-            // kube-proxy in IPVS mode binds the vips on an interface that has no subnet.
-            for interface in report.interfaces.iter().filter(|interface| interface.prefixes.iter().any(is_subnet)) {
-                for prefix in &interface.prefixes {
-                    let user = || User::Interface { node: node.name.clone(), interface: interface.name.clone() };
-                    self.add_uncertain(prefix.addr(), user);
-                }
+            for (address, interface) in interface_addresses(report) {
+                self.add_uncertain(address, || match interface {
+                    Some(interface) => User::Interface { node: node.name.clone(), interface: interface.clone() },
+                    None => User::OtherInterface(node.name.clone()),
+                });
             }
         }
     }
@@ -253,6 +248,14 @@ impl Users<'_> {
         }
         self.certain
     }
+}
+
+/// The addresses on the interfaces of a node, each with its interface if the report names it.
+pub(crate) fn interface_addresses(report: &SpeakerReport) -> impl Iterator<Item = (IpAddr, Option<&InterfaceName>)> {
+    // kube-proxy in IPVS mode binds the vips on an interface that has no subnet.
+    let with_subnet = report.interfaces.iter().filter(|interface| interface.prefixes.iter().any(is_subnet));
+    let named = with_subnet.flat_map(|nic| nic.prefixes.iter().map(|prefix| (prefix.addr(), Some(&nic.name))));
+    report.other_addresses.iter().map(|address| (*address, None)).chain(named)
 }
 
 /// The reported subnets that are LANs, each with one of its nodes.

@@ -20,6 +20,7 @@
 //! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound
 //!    to it, default, of the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority
 //!    decides, then the name. A recreated Service prefers its former address to the lowest one ([`DeletedServices`]).
+//!    The search skips an address that has just left a node ([`FloatingAddresses`]).
 //! 7. A Service that does not get what it requests has a [`RefusalCause`], which says what to do.
 //!
 //! Invariants:
@@ -42,6 +43,7 @@ mod conflict;
 mod deleted;
 mod displaced;
 mod external_ips;
+mod floating;
 mod in_use;
 mod keep;
 mod overlay;
@@ -64,6 +66,7 @@ pub use binding::by_priority;
 pub use cause::{NotShared, OtherService, RefusalCause};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use deleted::DeletedServices;
+pub use floating::FloatingAddresses;
 pub use in_use::User;
 pub use keep::is_held;
 pub use overlay::{AddressConflict, Overlay};

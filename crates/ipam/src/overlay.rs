@@ -35,6 +35,8 @@ pub struct Overlay {
     pub settled: BTreeSet<IpAddr>,
     /// For Services without an address, the addresses of a recently deleted Service with the same name.
     pub former: BTreeMap<(ServiceId, IpFamily), IpAddr>,
+    /// Addresses that have just left the interface of a node, and may be on their way to another node.
+    pub floating: BTreeSet<IpAddr>,
 }
 
 /// A host outside the cluster uses an address of an Eip.

@@ -54,9 +54,9 @@ pub fn plan(snapshot: &Snapshot, overlay: &Overlay) -> Plan {
 /// [`plan`], with an observer.
 pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &mut impl Observer) -> Plan {
     let pools = AllocatablePools::new(snapshot);
-    let taken = Taken::new(snapshot, overlay, &pools);
-    let listed = keep::listed_by_openelb(snapshot);
     let reserved = Reserved::new(&pools);
+    let taken = Taken::new(snapshot, overlay, &pools, &reserved);
+    let listed = keep::listed_by_openelb(snapshot);
     let view = View { snapshot, overlay, pools: &pools, taken: &taken, reserved: &reserved, listed };
     let mut drafts = Drafts::new(snapshot, &view);
 

@@ -10,6 +10,7 @@ use ironlb_model::{
 
 use crate::allocatable::AllocatablePools;
 use crate::overlay::Overlay;
+use crate::reserved::Reserved;
 use crate::sharers::Sharers;
 
 /// A Service tries this many addresses of its sharing key in its own namespace, and as many in all. Chosen: a key has
@@ -34,6 +35,8 @@ pub(crate) struct Taken<'a> {
     blocked: BTreeSet<IpAddr>,
     /// The blocked addresses that a host outside the cluster uses.
     conflicts: BTreeSet<IpAddr>,
+    /// Addresses that only the search for a free address skips. See [`Overlay::floating`].
+    floating: BTreeSet<IpAddr>,
 }
 
 /// The holders of an address: nearly always one Service.
@@ -50,10 +53,16 @@ impl<'a> Holders<'a> {
 }
 
 impl<'a> Taken<'a> {
-    pub(crate) fn new(snapshot: &'a Snapshot, overlay: &Overlay, pools: &AllocatablePools<'_>) -> Self {
+    pub(crate) fn new(
+        snapshot: &'a Snapshot,
+        overlay: &Overlay,
+        pools: &AllocatablePools<'_>,
+        reserved: &Reserved<'_>,
+    ) -> Self {
         let mut taken = Self::from_statuses(snapshot);
         taken.conflicts = enforced_conflicts(overlay, pools);
         taken.blocked = taken.conflicts.clone();
+        taken.floating = skipped_floating(overlay, pools, reserved);
 
         for (id, addresses) in &overlay.written {
             // A deleted Service holds no address.
@@ -88,7 +97,15 @@ impl<'a> Taken<'a> {
 
         // A map is built much faster from a sorted list than by single inserts.
         let holders = BTreeMap::from_iter(holders);
-        Self { settings, holders, shared, keyed, blocked: BTreeSet::new(), conflicts: BTreeSet::new() }
+        Self {
+            settings,
+            holders,
+            shared,
+            keyed,
+            blocked: BTreeSet::new(),
+            conflicts: BTreeSet::new(),
+            floating: BTreeSet::new(),
+        }
     }
 
     /// Keeps this address from Services that accept any address.
@@ -165,6 +182,11 @@ impl<'a> Taken<'a> {
         self.blocked.contains(&address)
     }
 
+    /// True if the search for a free address skips this one.
+    pub(crate) fn is_skipped(&self, address: IpAddr) -> bool {
+        self.is_blocked(address) || self.floating.contains(&address)
+    }
+
     /// True if no new Service gets this address, because a host outside the cluster uses it.
     pub(crate) fn is_in_conflict(&self, address: IpAddr) -> bool {
         self.conflicts.contains(&address)
@@ -172,10 +194,16 @@ impl<'a> Taken<'a> {
 
     /// The addresses of this pool and family that are blocked by a conflict, and that no Service holds.
     pub(crate) fn lost_to_conflicts(&self, pool: &Pool, family: IpFamily) -> impl Iterator<Item = IpAddr> {
-        let is_lost = move |address: &IpAddr| {
-            IpFamily::of(*address) == family && pool.contains(*address) && self.is_free(*address)
-        };
-        self.conflicts.iter().copied().filter(is_lost)
+        self.conflicts.iter().copied().filter(move |address| self.is_free_in(*address, pool, family))
+    }
+
+    /// True if the search skips a free address of this pool and family, because it has just left a node.
+    pub(crate) fn has_floating(&self, pool: &Pool, family: IpFamily) -> bool {
+        self.floating.iter().any(|address| self.is_free_in(*address, pool, family))
+    }
+
+    fn is_free_in(&self, address: IpAddr, pool: &Pool, family: IpFamily) -> bool {
+        IpFamily::of(address) == family && pool.contains(address) && self.is_free(address)
     }
 
     /// Each address in this range with each Service that holds it.
@@ -184,7 +212,7 @@ impl<'a> Taken<'a> {
         in_range.flat_map(|(address, holders)| holders.iter().map(|holder| (*address, holder)))
     }
 
-    /// The number of held or blocked addresses of this family, and the number of all addresses that ironlb may
+    /// The number of held or skipped addresses of this family, and the number of all addresses that ironlb may
     /// allocate.
     pub(crate) fn count_used(&self, pool: &Pool, family: IpFamily, avoid_buggy: bool) -> (PoolSize, PoolSize) {
         let mut used: PoolSize = 0;
@@ -192,8 +220,9 @@ impl<'a> Taken<'a> {
         for range in pool.ranges().iter().filter(|range| range.family() == family) {
             let bounds = range.first()..=range.last();
             let held = self.holders.range(bounds.clone()).map(|(address, _)| *address);
-            let blocked = self.blocked.range(bounds).copied().filter(|address| self.is_free(*address));
-            for address in held.chain(blocked) {
+            let floating = self.floating.range(bounds.clone()).filter(|address| !self.is_blocked(**address));
+            let skipped = self.blocked.range(bounds).chain(floating).copied().filter(|address| self.is_free(*address));
+            for address in held.chain(skipped) {
                 if !(avoid_buggy && is_buggy(address)) {
                     used += 1;
                 }
@@ -210,6 +239,18 @@ impl<'a> Taken<'a> {
 fn enforced_conflicts(overlay: &Overlay, pools: &AllocatablePools<'_>) -> BTreeSet<IpAddr> {
     let is_enforced = |eip| pools.eip(eip).conflict_detection == ConflictDetection::Enforce;
     overlay.conflicts.keys().copied().filter(|address| pools.spanning(*address).is_some_and(is_enforced)).collect()
+}
+
+/// The floating addresses, except those that the administrator has reserved, or has allowed on a node.
+fn skipped_floating(overlay: &Overlay, pools: &AllocatablePools<'_>, reserved: &Reserved<'_>) -> BTreeSet<IpAddr> {
+    let is_allowed =
+        |address| pools.spanning(address).is_some_and(|eip| pools.eip(eip).node_addresses.contains(&address));
+    overlay
+        .floating
+        .iter()
+        .copied()
+        .filter(|address| reserved.of(*address).is_none() && !is_allowed(*address))
+        .collect()
 }
 
 /// The entries of [`Taken::keyed`] for a holder.
@@ -307,7 +348,7 @@ fn free_from(
 
 /// Searches the gap before each held address, and then the rest up to and including `last`.
 fn lowest_free_between(first: IpAddr, last: IpAddr, taken: &Taken<'_>, avoid_buggy: bool) -> Option<IpAddr> {
-    let is_allocatable = |address: &IpAddr| !((avoid_buggy && is_buggy(*address)) || taken.is_blocked(*address));
+    let is_allocatable = |address: &IpAddr| !((avoid_buggy && is_buggy(*address)) || taken.is_skipped(*address));
 
     let mut gap_start = first;
     for (&held, _) in taken.holders.range(first..=last) {

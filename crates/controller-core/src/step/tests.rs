@@ -3,6 +3,7 @@ mod conflicts;
 mod corrected;
 mod eip_edits;
 mod lagging;
+mod node_addresses;
 mod restore;
 mod settings;
 mod undone;

@@ -189,7 +189,8 @@ fn crowd(count: u16) -> Vec<Service> {
 fn service_is_compared_with_few_holders_however_many_share_its_address() {
     let holders = crowd(2000);
     let snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &holders);
-    let taken = Taken::new(&snapshot, &Overlay::default(), &AllocatablePools::new(&snapshot));
+    let pools = AllocatablePools::new(&snapshot);
+    let taken = Taken::new(&snapshot, &Overlay::default(), &pools, &crate::Reserved::new(&pools));
     assert!(holders.iter().all(|holder| taken.holders_to_compare(ip("10.0.0.1"), holder).count() <= COMPARED));
     // No holder loses the address, and all agree on the first one.
     let first = ServiceId::new("n", "s2000");
