@@ -193,7 +193,7 @@ impl fmt::Display for WithholdCause {
                  the peers in spec.bgp of the Eip"
             ),
             Self::NoSession { peers } => {
-                write!(f, "no session is established with {}; see kubectl describe bgppeer", peers.join(", "))
+                write!(f, "no session is established with {}; run `ironlb bgp`", peers.join(", "))
             }
             Self::FamilyNotCarried { family, peers } => write!(
                 f,

@@ -272,8 +272,8 @@ reasons! {
              `speaker.passwordSecrets`.",
             "bgp.md#passwords";
         BgpSessionDown: Error, "A BGP session is not established.",
-            "Fix the error that the session's own finding or `kubectl describe bgppeer` shows. If that is \
-             unclear, read the router's log.",
+            "Fix the error that the session's own finding or `ironlb bgp` shows. If that is unclear, read the \
+             router's log.",
             "troubleshooting.md#bgp-has-no-session-or-no-route";
         BgpSessionFlapping: Warning, "A BGP session went down in the last ten minutes, and is up again.",
             "`ironlb bgp` shows how often. If it keeps happening, check the link, the router's logs and load, and the \

@@ -44,7 +44,7 @@ async fn sessions(console: &mut Console, ns: &TestNamespace<'_>) -> Result<()> {
         cluster.site.kubectl(&["wait", "bgppeers", "--all", &all, "--timeout=0"]).await.map(Some)
     })
     .await?;
-    kubectl(console, cluster, &["get", "bgpconfs,bgppeers"]).await?;
+    kubectl(console, cluster, &["get", "bgpconfs,bgppeers.network.kubesphere.io"]).await?;
     let router = cluster.site.router(1);
     for question in ["show bgp ipv4 summary", "show bfd peers brief"] {
         console.command(&format!("vtysh -c '{question}'   # on {}", router.name()), &router.cli(question).await?);
