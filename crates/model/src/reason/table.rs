@@ -279,8 +279,9 @@ reasons! {
             "`ironlb bgp` shows how often. If it keeps happening, check the link, the router's logs and load, and the \
              BGP and BFD timers. Also check that no other BGP daemon on the node connects to this router.";
         BfdDown: Error, "A BFD session is down.",
-            "Enable BFD for each node on the router, and allow UDP port 3784 in both directions (4784 for multihop). \
-             No other program on the node, such as FRR, may use that port.";
+            "Enable BFD for each node on the router, or remove `spec.bfd` from the BgpPeer. Both sides need the same \
+             kind: single-hop on UDP port 3784, or multihop on 4784, where the router may need a lower \
+             `spec.bfd.minimumTtl`. No firewall may block that port, and no other program on the node may use it.";
         AddressFamilyNotEnabled: Error, "No session carries routes of this address family.",
             "List the family in `spec.afiSafis` of the BgpPeer and in `spec.families` of the BgpConf, and enable it on \
              the router. The node may also need an InternalIP of this family.";
