@@ -218,8 +218,8 @@ impl fmt::Display for WithholdCause {
             // another: name none.
             Self::NoEndpoints { family, .. } => write!(
                 f,
-                "no {family} endpoint behind this address can accept connections; check that the pods are ready and \
-                 have an {family} address"
+                "no {family} endpoint behind this address can accept connections; check that the selector matches \
+                 pods, and that they are ready and have an {family} address"
             ),
             Self::SpeakerNotReady => f.write_str("the speaker on this node is not ready yet"),
             Self::NodeMissing => f.write_str("there is no Node object for this node"),
@@ -301,9 +301,9 @@ impl fmt::Display for WithholdCause {
                  port {}",
                 port.number
             ),
-            Self::OwnerWithoutPod { has_pods_elsewhere: false, .. } => {
-                f.write_str("no endpoint of this Service can accept connections; check that the pods are ready")
-            }
+            Self::OwnerWithoutPod { has_pods_elsewhere: false, .. } => f.write_str(
+                "no endpoint of this Service can accept connections; check that the selector matches ready pods",
+            ),
             Self::OwnerWithoutPod { .. } => f.write_str(
                 "externalTrafficPolicy is Local, and the node that still answers for the address has no serving pod of \
                  this Service; if this persists, check the speaker and kube-proxy on the nodes with its pods",

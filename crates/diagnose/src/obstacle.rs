@@ -86,7 +86,9 @@ impl fmt::Display for Obstacle {
                  or cannot reach the API server",
             ),
             Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
-            Self::NoEndpoints => f.write_str("no endpoint can accept connections; check that the pods are ready"),
+            Self::NoEndpoints => {
+                f.write_str("no endpoint can accept connections; check that the selector matches ready pods")
+            }
             Self::InterfaceDown(interface) => write!(f, "interface {interface} is down or has no carrier"),
             Self::NotOnSubnet => f.write_str("another node is on the subnet of this address and this one is not"),
             Self::NoLocalEndpoint => f.write_str(
