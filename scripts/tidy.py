@@ -75,6 +75,19 @@ def message_faults():
             yield f"{relative}: a log field must not have the name `message`; write `error = message`"
 
 
+def command_faults():
+    # Calico and MetalLB also have a resource `bgppeers`, and kubectl prefers theirs.
+    short_name = re.compile(r"kubectl (?:[^`#\n]|(?<=\\)\n)*?(?<![\w/.-])bgppeers?(?!\w|\.(?:network\.kubesphere|metallb)\.io|\.yaml)")
+    for pattern in ("*.md", "*.txt", "*.yaml", "*.rs"):
+        for path, relative in files(pattern):
+            if relative.parts[0] == "tests" or is_test(relative):
+                continue
+            text = path.read_text()
+            for found in short_name.finditer(text):
+                number = text.count("\n", 0, found.end()) + 1
+                yield f"{relative}:{number}: write bgppeers.network.kubesphere.io, or use `ironlb bgp`"
+
+
 def document_faults():
     summary = (REPO / "docs" / "SUMMARY.md").read_text()
     for page in sorted((REPO / "docs").rglob("*.md")):
@@ -108,7 +121,7 @@ def workflow_faults():
 
 
 def main():
-    faults = [*source_faults(), *message_faults(), *document_faults(), *version_faults(), *workflow_faults()]
+    faults = [*source_faults(), *message_faults(), *command_faults(), *document_faults(), *version_faults(), *workflow_faults()]
     for fault in faults:
         print(fault)
     sys.exit(1 if faults else 0)

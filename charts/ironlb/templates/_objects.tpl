@@ -41,7 +41,8 @@
 {{- range (lookup "network.kubesphere.io/v1alpha2" $kind "" "").items }}
 {{- $name := printf "%s/%s" $kind .metadata.name }}
 {{- if and (eq (dig "labels" "app.kubernetes.io/managed-by" "" .metadata) "ironlb-values") (not (has $name $wanted)) }}
-- {{ lower $name }}
+{{- /* With the short name, kubectl would delete the BGPPeer of Calico. */}}
+- {{ lower $kind }}s.network.kubesphere.io/{{ .metadata.name }}
 {{- end }}
 {{- end }}
 {{- end }}

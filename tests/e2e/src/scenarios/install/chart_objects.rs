@@ -53,7 +53,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     objects_are(cluster, INSTALLED).await?;
 
     let notes = helm("--set bgpConf.spec.listenPort=null,bgpPeers.router=null").await?;
-    ensure!(notes.trim_end().ends_with("kubectl delete bgppeer/router"), "{notes}");
+    ensure!(notes.trim_end().ends_with("kubectl delete bgppeers.network.kubesphere.io/router"), "{notes}");
     objects_are(cluster, "pool= routed= default= router=").await?;
     site.helm(&["rollback", RELEASE, "1", "--namespace", NAMESPACE]).await?;
     objects_are(cluster, INSTALLED).await?;
