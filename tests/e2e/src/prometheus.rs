@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_lab::netns::{CONTROL_PLANE, Netns};
+use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Api, ListParams};
@@ -17,7 +18,9 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
-use crate::release::NAMESPACE;
+use crate::cluster::{PATIENCE, TestCluster};
+use crate::namespace::TestNamespace;
+use crate::release::{self, IMAGE, METRICS, NAMESPACE, RELEASE, checkout};
 
 const ADDRESS: &str = "127.0.0.1:9090";
 
@@ -51,18 +54,22 @@ impl Prometheus {
 
     /// Keeps the targets of a ServiceMonitor current.
     pub async fn follow(&self, client: Client, monitor: &Value) -> Result<Infallible> {
-        let (new, mut written) = (self.targets.with_extension("new"), String::new());
         loop {
-            let targets = targets(client.clone(), monitor).await?.into_iter();
-            let text =
-                Value::from_iter(targets.map(|(at, labels)| json!({"targets": [at], "labels": labels}))).to_string();
-            if text != written {
-                std::fs::write(&new, &text)?;
-                std::fs::rename(&new, &self.targets)?;
-                written = text;
-            }
+            self.set_targets(&targets(client.clone(), monitor).await?)?;
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
+    }
+
+    fn set_targets(&self, targets: &[Target]) -> Result<()> {
+        let groups = targets.iter().map(|(address, labels)| json!({"targets": [address], "labels": labels}));
+        let text = Value::from_iter(groups).to_string();
+        if std::fs::read_to_string(&self.targets).is_ok_and(|written| written == text) {
+            return Ok(());
+        }
+        // Prometheus must not read a part of the file.
+        let new = self.targets.with_extension("new");
+        std::fs::write(&new, text)?;
+        Ok(std::fs::rename(&new, &self.targets)?)
     }
 
     /// The `data` of an answer of the HTTP API. Fails if Prometheus refuses the request.
@@ -91,6 +98,55 @@ impl Prometheus {
         let alerts = self.get("alerts", "").await?;
         alerts["alerts"].as_array().and_then(|all| all.iter().map(line).collect()).with_context(|| alerts.to_string())
     }
+}
+
+/// Starts a Prometheus with the chart's alerts. Waits until it has scraped the leader and all speakers, and the query
+/// `state` gives a series. Then waits until no critical alert is pending.
+pub async fn wait_for_no_critical_alert(ns: &TestNamespace<'_>, state: &str) -> Result<()> {
+    let cluster = ns.cluster();
+    let speakers = format!("count(ironlb_build_info{{speaker!=''}}) == {}", cluster.site.nodes().len());
+    let scraped = format!("count(ironlb_controller_leading == 1) and {speakers} and count({state})");
+    let mut rules = chart_rules(cluster).await?;
+    // The rules of a group run in order, so this series shows that the alerts have seen the same data.
+    let group = rules["groups"][0]["rules"].as_array_mut().context("the chart has no rules")?;
+    group.push(json!({"record": "scraped", "expr": scraped}));
+    let prometheus = Prometheus::start(&ns.directory()?, &rules)?;
+
+    wait_for(PATIENCE, &format!("Prometheus to find {scraped}"), || async {
+        prometheus.set_targets(&pod_targets(cluster).await?)?;
+        Ok(prometheus.query("scraped").await?.pop().map(drop))
+    })
+    .await?;
+    wait_for(PATIENCE, "no critical alert to be pending", || async {
+        let critical = prometheus.query("ALERTS{severity='critical'}").await?;
+        ensure!(critical.is_empty(), "{critical:?}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// The `spec` of the chart's PrometheusRule. The site needs no CRD of the operator for that.
+async fn chart_rules(cluster: &TestCluster) -> Result<Value> {
+    let chart = checkout("charts/ironlb").display().to_string();
+    let values = format!("--set={IMAGE},monitoring.prometheusRule.enabled=true");
+    let options = ["--namespace", NAMESPACE, "--kube-version=1.31.0", "--show-only=templates/monitoring.yaml", &values];
+    let manifest = cluster.site.helm(&[["template", RELEASE, &chart].as_slice(), &options].concat()).await?;
+    let mut rule: Value = serde_saphyr::from_str(&manifest).with_context(|| manifest.clone())?;
+    Ok(rule["spec"].take())
+}
+
+/// The pods of ironlb, with the labels that the alerts need.
+async fn pod_targets(cluster: &TestCluster) -> Result<Vec<Target>> {
+    let mut targets = Vec::new();
+    for component in ["controller", "speaker"] {
+        for (name, pod) in release::pods(cluster, component).await? {
+            let address = pod.status.and_then(|status| status.pod_ip).context("a pod without an address")?;
+            let labels = [("namespace", NAMESPACE), ("pod", &name), ("app_kubernetes_io_name", "ironlb")];
+            let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+            targets.push((format!("{address}:{METRICS}"), labels));
+        }
+    }
+    Ok(targets)
 }
 
 /// The targets that the operator makes of a ServiceMonitor: each endpoint of the selected Services, ready or not.

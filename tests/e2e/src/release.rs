@@ -21,7 +21,7 @@ pub const RELEASE: &str = "ironlb";
 /// The Lease of the leading controller.
 pub const LEADER: &str = "ironlb-controller";
 /// The port of the metrics.
-const METRICS: u16 = 7487;
+pub const METRICS: u16 = 7487;
 
 /// The path of a file or directory in the repository.
 #[must_use]

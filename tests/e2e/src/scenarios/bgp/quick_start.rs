@@ -19,6 +19,7 @@ use crate::fabric::{self, Protection};
 use crate::namespace::TestNamespace;
 use crate::release::{self, checkout};
 use crate::runner::Scenario;
+use crate::scenarios::diagnosis::commands;
 use crate::{owner, web};
 
 /// The cluster's AS number and port in `examples/bgp/bgpconf.yaml`.
@@ -39,7 +40,7 @@ const QUIET: Duration = Duration::from_secs(5);
 
 pub const SCENARIO: Scenario = Scenario {
     name: "bgp-quick-start",
-    shows: "the unchanged quick start of BGP gives a session from every node, and a route with all nodes as next hops in the router's kernel; the route disappears with the Service",
+    shows: "the unchanged quick start of BGP gives a session from every node, and a route with all nodes as next hops in the router's kernel; doctor finds no error; the route disappears with the Service",
     // The examples' Eip contains addresses outside the LAN.
     first_address: 131,
     run: |ns| Box::pin(run(ns)),
@@ -66,6 +67,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ns.condition("web-bgp", condition::ANNOUNCED, "True").await?;
     uses_every_node(ns, router, vip).await?;
     is_reported(ns).await?;
+    commands::wait_for_no_error(ns).await?;
     writes_nothing(ns).await.context("without changes")?;
 
     ns.kubectl(&["delete", "service", "web-bgp"]).await?;

@@ -71,6 +71,11 @@ pub(crate) async fn exec(ns: &TestNamespace<'_>, command: &str, code: u8) -> Res
     Ok(output.to_owned())
 }
 
+/// Waits until `doctor` finds no error.
+pub(crate) async fn wait_for_no_error(ns: &TestNamespace<'_>) -> Result<()> {
+    wait_for(PATIENCE, "doctor to find no error", || async { exec(ns, "doctor", 0).await.map(|_| Some(())) }).await
+}
+
 async fn problems(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     let peer = fabric::peer_name(ns, site.routers().first().context("no router")?);

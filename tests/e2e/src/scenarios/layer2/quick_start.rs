@@ -11,6 +11,7 @@ use serde_json::json;
 use crate::namespace::TestNamespace;
 use crate::release::checkout;
 use crate::runner::Scenario;
+use crate::scenarios::diagnosis::commands;
 use crate::{handover, owner, web};
 
 /// The Eip in `examples/layer2/eip.yaml`.
@@ -18,7 +19,7 @@ const EIP: &str = "layer2-pool";
 
 pub const SCENARIO: Scenario = Scenario {
     name: "quick-start",
-    shows: "the unchanged quick start gives an address, one node answers for it, all pods are reached, and the address is free at the end",
+    shows: "the unchanged quick start gives an address, one node answers for it, all pods are reached, doctor finds no error, and the address is free at the end",
     // The first address of the examples.
     first_address: 91,
     run: |ns| Box::pin(run(ns, false)),
@@ -63,6 +64,7 @@ async fn run(ns: &TestNamespace<'_>, opts_in: bool) -> Result<()> {
     web::answers_come_from_all(ns, fixed, 1).await?;
     ns.eip_shows(EIP, &[(vip, "web"), (fixed, "web-fixed")]).await?;
     same_owner(ns, vip, first).await?;
+    commands::wait_for_no_error(ns).await?;
 
     let second = change_owner(ns, vip, first).await?;
     web::answers_come_from_all(ns, vip, 1).await?;

@@ -17,12 +17,12 @@ use crate::runner::Scenario;
 use crate::scenarios::connections::connecting_gives;
 use crate::scenarios::diagnosis::explain::{Plugin, contains};
 use crate::service_history::ServiceHistory;
-use crate::{owner, web};
+use crate::{owner, prometheus, web};
 
 /// It installs ironlb again, with the values that `ironlb migrate` writes.
 pub const SCENARIO: Scenario = Scenario {
     name: "from-metallb",
-    shows: "beside MetalLB, ironlb serves only Services with its class; the commands of the guide and of the way back change no address; open connections survive the hand-over and the gradual rollback; addresses come back if MetalLB clears the statuses during its removal",
+    shows: "beside MetalLB, ironlb serves only Services with its class, and raises no critical alert; the commands of the guide and of the way back change no address; open connections survive the hand-over and the gradual rollback; addresses come back if MetalLB clears the statuses during its removal",
     first_address: 40,
     run: |ns| Box::pin(run(ns)),
 };
@@ -55,6 +55,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     guide.check("Check once more").await?;
     check_warns_of_controller(&guide).await?;
     beside_metallb(ns).await?;
+    prometheus::wait_for_no_critical_alert(ns, "ironlb_eip_addresses{eip='lan'}").await?;
     hand_over(&guide).await?;
     ensure!(guide.speakers().await? == cluster.site.nodes().len(), "MetalLB's speakers ended before step 5");
     guide.step("## 5. Stop").await?;

@@ -21,12 +21,12 @@ use crate::row::{self, Row, row};
 use crate::runner::Scenario;
 use crate::scenarios::connections;
 use crate::service_history::ServiceHistory;
-use crate::{owner, web};
+use crate::{owner, prometheus, web};
 
 /// The cluster has no ironlb at first.
 pub const SCENARIO: Scenario = Scenario {
     name: "take-over",
-    shows: "while OpenELB runs, ironlb changes nothing, answers nothing, and lists the objects to remove; after the commands of the guide, ironlb serves all Services, no address has changed, and no open connection was reset; a tenant's Deployment with OpenELB's name does not count; OpenELB withdraws no address after the take-over, and the rollback works",
+    shows: "while OpenELB runs, ironlb changes nothing, answers nothing, raises no critical alert, and lists the objects to remove; after the commands of the guide, ironlb serves all Services, no address has changed, and no open connection was reset; a tenant's Deployment with OpenELB's name does not count; OpenELB withdraws no address after the take-over, and the rollback works",
     first_address: 91,
     run: |ns| Box::pin(run(ns)),
 };
@@ -72,6 +72,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let guide = Guide::open(ns)?;
     guide.check_before().await?;
     guide.check_both().await?;
+    prometheus::wait_for_no_critical_alert(ns, "ironlb_addresses_unannounced{reason='OpenElbRunning'}").await?;
 
     // The speakers last. Each remaining object of OpenELB keeps ironlb passive.
     let removal: Vec<&str> = guide.page.shell_after("but keep the pods of the speakers:")?.lines().collect();
