@@ -256,6 +256,21 @@ tests:
           - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="InfrastructureAddress"}
             value: 1
 
+  - name: the wait for OpenELB is a warning, and an address without a BGP session is critical
+    interval: 30s
+    input_series:
+      - {series: 'ironlb_controller_leading', values: 1x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="OpenElbRunning"}', values: 1x30}
+      - {series: 'ironlb_addresses_unannounced{eip="b", service_namespace="ci", reason="BgpSessionDown"}', values: 1x30}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="OpenElbRunning"}
+            value: 1
+          - labels: ALERTS{alertstate="firing", alertname="IronlbAddressUnreachable", severity="critical", eip="b", reason="BgpSessionDown"}
+            value: 1
+
   - name: another Service lists an address in its externalIPs
     interval: 30s
     input_series:

@@ -17,10 +17,11 @@ groups:
           runbook_url: docs/troubleshooting.md#ironlbservicewaiting
       # No tenant may fire a critical alert. So the reasons that the owner of a Service can cause belong to the next alert: by its
       # pods, its traffic policy, the address that it requests, or an address that it brings from another load balancer.
+      # So does OpenElbRunning: OpenELB normally serves these addresses, but ironlb cannot know that.
       - alert: IronlbAddressUnreachable
         expr: |-
           max by (cluster, namespace, eip, reason) (sum without (service_namespace) (
-            ironlb_addresses_unannounced{reason!~"NoEndpoints|NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|InfrastructureAddress"}
+            ironlb_addresses_unannounced{reason!~"NoEndpoints|NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|InfrastructureAddress|OpenElbRunning"}
           ))
         for: 1m
         labels: {severity: critical}
@@ -34,12 +35,12 @@ groups:
       - alert: IronlbServiceNotAnnounced
         expr: |-
           max by (cluster, namespace, service_namespace, reason) (sum without (eip) (
-            ironlb_addresses_unannounced{reason=~"NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|InfrastructureAddress"}
+            ironlb_addresses_unannounced{reason=~"NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|InfrastructureAddress|OpenElbRunning"}
           ))
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: The address of a Service is not announced, possibly because of the Service's own configuration.
+          summary: ironlb does not announce the address of a Service.
           description: >-
             Addresses in namespace {{ $labels.service_namespace }} that are not announced, with reason {{ $labels.reason }}:
             {{ $value }}. Run ironlb doctor.
