@@ -132,7 +132,8 @@ for wrong in controler.replicas=1 'speaker.passwordSecrets={A/b}' serviceSelecti
     loadBalancerClass=Not/a/class controller.metricsAddress=7487 logFormat=xml image.digest=0123 eips.pool.address=192.0.2.1 \
     eips.Pool.spec.address=192.0.2.1 bgpConf.labels.a=b speaker.helloInterval={100,49ms,501ms} speaker.bootDelay={10,601s,11m} \
     speaker.announceRefresh={60,60ms,25h} speaker.announceRate=0 speaker.seLinuxOptions.label=spc_t \
-    speaker.stateDirectory={,null} speaker.nftables=false logLevel={warning,all}; do
+    speaker.stateDirectory={,null} speaker.nftables=false logLevel={warning,all} \
+    {loadBalancerClass,monitoring.addressMetrics,monitoring.openelbMetrics}=null; do
     if render --set "$wrong" >/dev/null 2>&1; then
         echo "the schema accepts $wrong" >&2
         exit 1
