@@ -63,7 +63,7 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
 
     // This must follow the last read of a field.
     for root in &roots {
-        report_unused(root);
+        report_unused(root, cluster);
     }
     let lacks_pools = pools.is_empty() && notes.sorted().iter().all(|note| note.level != Level::Error);
     if lacks_pools {
@@ -306,11 +306,10 @@ fn read_profiles(roots: &[Field<'_>]) -> BTreeMap<String, Value> {
 }
 
 /// Reports a loss for each object and each field that the conversion has not used.
-fn report_unused(root: &Field<'_>) {
+fn report_unused(root: &Field<'_>, cluster: Option<&Cluster>) {
     match root.object.kind.as_str() {
         kind if OTHER_KINDS.contains(&kind) => {}
-        // MetalLB writes one for each node.
-        "FRRConfiguration" if root.place().is_none() && root.object.name().starts_with("metallb-") => {}
+        "FRRConfiguration" if is_written_by_metallb(root.object.name(), cluster) => {}
         "FRRConfiguration" => root.report_loss(
             "ironlb does not run FRR, so keep frr-k8s for this object; remove `bfd` from the BgpPeers, because FRR \
              needs the BFD port",
@@ -334,6 +333,11 @@ fn report_unused(root: &Field<'_>) {
         }
         _ => root.report_loss("this version of ironlb does not recognize the kind, so the object is not converted"),
     }
+}
+
+/// True if this is the name of the FRRConfiguration that MetalLB writes for a node.
+fn is_written_by_metallb(name: &str, cluster: Option<&Cluster>) -> bool {
+    name.strip_prefix("metallb-").zip(cluster).is_some_and(|(node, cluster)| cluster.nodes.contains_key(node))
 }
 
 fn convert_pools(

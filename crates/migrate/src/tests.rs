@@ -548,6 +548,17 @@ fn nothing_is_dropped_silently() {
 }
 
 #[test]
+fn only_the_frr_configuration_of_a_node_is_one_of_metallb() {
+    let table: [(&str, &[&str]); 2] = [("metallb-a", &[]), ("metallb-receive-routes", &["keep frr-k8s"])];
+
+    for (name, losses) in table {
+        let converted = of_lines(&[POOL, &format!("FRRConfiguration {name} {{}}")]);
+
+        assert_notes(name, &converted, Level::Loss, losses);
+    }
+}
+
+#[test]
 fn an_empty_list_item_is_an_error() {
     for template in [
         "IPAddressPool q {addresses: [ITEM]}",
