@@ -412,7 +412,10 @@ fn report_lost_aggregates(pool: &Pool<'_>, eip: &Eip, peers: &[Peer<'_>]) {
 
 /// A single address may belong to a node.
 fn report_single_addresses(pool: &Pool<'_>) {
-    if pool.addresses.iter().any(|range| range.ends_with("/128") || (range.ends_with("/32") && !range.contains(':'))) {
+    let address = pool.addresses.join(",");
+    let spec = ironlb_api::EipSpec { address, allow_node_addresses: Some(true), ..Default::default() };
+    let (eip, _) = ironlb_translate::eip(&ironlb_api::Eip::new("", spec));
+    if !eip.node_addresses.is_empty() {
         pool.spec.report_info("if one of its single addresses is on a node, set allowNodeAddresses in the Eip");
     }
 }

@@ -559,6 +559,22 @@ fn only_the_frr_configuration_of_a_node_is_one_of_metallb() {
 }
 
 #[test]
+fn single_address_in_any_notation_gets_the_note_about_nodes() {
+    for (addresses, is_single) in [
+        ("192.0.2.1/32, 192.0.2.2/32", true),
+        ("'fd00::1/128'", true),
+        ("192.0.2.1-192.0.2.1", true),
+        ("192.0.2.1-192.0.2.2", false),
+        ("'fd00::/32'", false),
+    ] {
+        let converted = of_lines(&[&format!("IPAddressPool p {{addresses: [{addresses}]}}")]);
+
+        let has_note = converted.notes.iter().any(|note| note.text.contains("allowNodeAddresses"));
+        assert_eq!(has_note, is_single, "{addresses}");
+    }
+}
+
+#[test]
 fn an_empty_list_item_is_an_error() {
     for template in [
         "IPAddressPool q {addresses: [ITEM]}",
