@@ -49,7 +49,7 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
     let Configuration { pools, peers, profiles } = read_configuration(&roots);
 
     installation.mode = installation.mode.or_else(|| implied_mode(&roots, &peers));
-    report_unknown_installation(&installation, &pools, &peers, notes);
+    report_unknown_installation(&installation, &pools, &peers, cluster, notes);
 
     if installation.mode == Some(Mode::FrrK8s) {
         let text = "MetalLB uses frr-k8s, which keeps its sessions and routes after a speaker has stopped: follow the \
@@ -112,11 +112,24 @@ fn implied_mode(roots: &[Field<'_>], peers: &[Peer<'_>]) -> Option<Mode> {
     of_kind(roots, OLD_CONFIG).next().is_some().then_some(Mode::Native)
 }
 
-fn report_unknown_installation(installation: &Installation, pools: &[Pool<'_>], peers: &[Peer<'_>], notes: &Notes) {
+fn report_unknown_installation(
+    installation: &Installation,
+    pools: &[Pool<'_>],
+    peers: &[Peer<'_>],
+    cluster: Option<&Cluster>,
+    notes: &Notes,
+) {
     if !installation.is_seen && !pools.is_empty() {
-        let text = "MetalLB's speakers were not found, so values.yaml does not include their load balancer class or \
-            node selection: pass their DaemonSet with -f, or the chart's values with --values";
-        notes.add(Level::Loss, None, text.to_owned());
+        // With a file, the command would no longer read the cluster.
+        let advice = if cluster.is_some() {
+            "set loadBalancerClass, serviceSelection and the speakers' nodes in values.yaml by hand"
+        } else {
+            "pass their DaemonSet with -f"
+        };
+        let text = format!(
+            "MetalLB's speakers were not found, so their load balancer class and node selection are unknown: {advice}"
+        );
+        notes.add(Level::Loss, None, text);
     }
     if !peers.is_empty() && installation.mode != Some(Mode::Native) && installation.version.is_none() {
         let text = "MetalLB's BGP defaults depend on its mode and version, which can only be read from a speaker \

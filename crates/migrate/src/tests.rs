@@ -575,6 +575,13 @@ fn single_address_in_any_notation_gets_the_note_about_nodes() {
 }
 
 #[test]
+fn cluster_without_speakers_gets_advice_that_needs_no_file() {
+    let converted = of_files(&[("f.yaml", &yaml(&[POOL, "L2Advertisement l {}"]))], Some(&Cluster::default()));
+
+    assert_notes("no speakers", &converted, Level::Loss, &["in values.yaml by hand"]);
+}
+
+#[test]
 fn an_empty_list_item_is_an_error() {
     for template in [
         "IPAddressPool q {addresses: [ITEM]}",
