@@ -16,7 +16,7 @@ use ironlb_model::{Part, Settings, Severity, Snapshot};
 use kube::Client;
 use serde_json::Value;
 
-use crate::cluster::Connection;
+use crate::cluster::{Connection, Running};
 use crate::docs::help_footer;
 use crate::facts::ClusterFacts;
 use crate::output::{Screen, escaped, print};
@@ -28,6 +28,8 @@ const RECORD: &str = "addresses.txt";
 
 /// The exit code if something is lost or changes. clap uses 2 for a wrong command line.
 const DIFFERS: u8 = 3;
+
+const AS_APPLIED: &str = "as in the cluster";
 
 const WIDER_EXPOSURE: &str = "Wider exposure (review or correct the Eips, then pass --accept-wider-exposure)";
 
@@ -81,7 +83,10 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
     let speakers = input::speakers(&client).await?;
     let facts = ClusterFacts::read_all(&args.connection, &clients).await;
     if args.check {
-        return check(&args, &client, &speakers, facts).await;
+        let mut screen = Screen::default();
+        let is_good = check(&args, &client, &speakers, facts, &mut screen).await?;
+        print(&screen.colored())?;
+        return Ok(if is_good { ExitCode::SUCCESS } else { DIFFERS.into() });
     }
 
     let converted = convert_cluster(&args, &client, &speakers, &facts).await?;
@@ -236,26 +241,32 @@ fn renew_record(directory: &Path, snapshot: &Snapshot, converted: &Converted) ->
     Ok(read_record(directory)?.unwrap_or_default().renewed(snapshot, converted.class.as_deref()))
 }
 
-async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterFacts) -> anyhow::Result<ExitCode> {
+/// Returns true if the user has nothing to fix.
+async fn check(
+    args: &Args,
+    client: &Client,
+    speakers: &[Value],
+    facts: ClusterFacts,
+    screen: &mut Screen,
+) -> anyhow::Result<bool> {
     let is_installed = facts.running.controller.is_some();
+    let uses_bgp = is_installed && facts.snapshot.eips.values().any(|eip| eip.in_bgp());
     // Without ironlb, the cluster does not have its kinds.
     let is_needed = |part| match part {
-        Part::Eips | Part::BgpPeers | Part::Speakers => is_installed,
+        Part::Eips | Part::Speakers => is_installed,
+        Part::BgpConfs | Part::BgpPeers => uses_bgp,
         _ => [Part::Services, Part::Namespaces, Part::Nodes, Part::Controller].contains(&part),
     };
     if let Some(missing) = facts.installation.missing.iter().find(|missing| is_needed(missing.part)) {
         bail!("{missing}");
     }
 
-    let mut screen = Screen::default();
-    let is_good = if is_before_migration(speakers, &facts) {
+    if is_before_migration(speakers, &facts) {
         let converted = convert_cluster(args, client, speakers, &facts).await?;
-        check_before(args, client, &converted, facts, &mut screen).await?
+        check_before(args, client, &converted, facts, screen).await
     } else {
-        check_after(&args.output_dir, client, &facts, &mut screen).await?
-    };
-    print(&screen.colored())?;
-    Ok(if is_good { ExitCode::SUCCESS } else { DIFFERS.into() })
+        check_after(&args.output_dir, client, &facts, screen).await
+    }
 }
 
 /// Records the addresses, and shows what the migration would change. Returns true if the user has nothing to fix.
@@ -266,11 +277,21 @@ async fn check_before(
     facts: ClusterFacts,
     screen: &mut Screen,
 ) -> anyhow::Result<bool> {
+    let is_installed = facts.running.controller.is_some();
+    let has_eips = !facts.snapshot.eips.is_empty();
+    let mut stop_controller = None;
+    if is_installed || has_eips {
+        // The values of a pilot need not name MetalLB's namespace.
+        let mut namespaces = facts.running.trusted().others;
+        namespaces.push(converted.namespace.clone());
+        stop_controller = command_to_stop_controller(client, &namespaces).await?;
+    }
+    // Step 3 stops MetalLB's controller and applies the objects. The next step relies on them.
+    let must_be_applied = is_installed && stop_controller.is_none();
+
     // MetalLB's controller must run until the step that creates the Eips. A pilot has Eips earlier, so this only warns.
     let mut controller = Vec::new();
-    if !facts.snapshot.eips.is_empty()
-        && let Some(command) = command_to_stop_controller(client, &facts).await?
-    {
+    if has_eips && let Some(command) = stop_controller {
         let text =
             format!("it is running and can clear addresses, so stop it before the hand-over (step 3): {command}");
         controller.push((Severity::Warning, text));
@@ -280,22 +301,54 @@ async fn check_before(
     let mut snapshot = facts.snapshot;
     let record = renew_record(directory, &snapshot, converted)?;
     save(directory, &[(RECORD, record.text())])?;
+    let applied = check::applied_objects(&record, &snapshot, converted, must_be_applied);
 
-    let is_installed = facts.running.controller.is_some();
-    // The flags of this command also change the settings.
-    let has_settings = is_installed || snapshot.settings != Settings::default();
-    let settings = if has_settings { &facts.running.source } else { "converted from MetalLB's" };
-    let eips = if snapshot.eips.is_empty() { "converted from MetalLB's pools" } else { "as in the cluster" };
+    let (eips, settings) = if must_be_applied {
+        (AS_APPLIED, facts.running.source.as_str())
+    } else {
+        suppose_steps_2_and_3(&mut snapshot, converted, &facts.running)
+    };
     let path = directory.join(RECORD);
     screen.line(Tone::Heading, "Before the migration");
     screen.line(Tone::Plain, &format!("  Eips: {eips}; settings: {settings}"));
     screen.line(Tone::Plain, &format!("  {} records the addresses for the check after the migration", path.display()));
 
-    suppose(&mut snapshot, converted, has_settings);
     let interfaces = check::interfaces(&snapshot, is_installed);
     let exposure = check::wider_exposure(converted, args.accept_wider_exposure);
-    let sections = [("Interfaces", interfaces), (WIDER_EXPOSURE, exposure), ("MetalLB's controller", controller)];
+    let sections = [
+        ("Applied objects", applied),
+        ("Interfaces", interfaces),
+        (WIDER_EXPOSURE, exposure),
+        ("MetalLB's controller", controller),
+    ];
     Ok(show_comparison(&check::before(&record, snapshot), &sections, Phase::Before, screen))
+}
+
+/// Adds what the cluster does not have yet. Returns the sources of the Eips and of the settings.
+fn suppose_steps_2_and_3<'a>(
+    snapshot: &mut Snapshot,
+    converted: &Converted,
+    running: &'a Running,
+) -> (&'static str, &'a str) {
+    let has_settings = if check::is_pilot(snapshot, converted) {
+        // Step 2 replaces the pilot's installation.
+        snapshot.settings = Settings::default();
+        false
+    } else {
+        // The flags of this command also change the settings.
+        running.controller.is_some() || snapshot.settings != Settings::default()
+    };
+    let applied = snapshot.eips.clone();
+    suppose(snapshot, converted, has_settings);
+
+    let eips = if applied.is_empty() {
+        "converted from MetalLB's pools"
+    } else if applied == snapshot.eips {
+        AS_APPLIED
+    } else {
+        "as in the cluster, and the missing ones converted"
+    };
+    (eips, if has_settings { &running.source } else { "converted from MetalLB's" })
 }
 
 /// Compares the cluster with the recorded addresses. Returns true if the user has nothing to fix.
@@ -305,7 +358,7 @@ async fn check_after(
     facts: &ClusterFacts,
     screen: &mut Screen,
 ) -> anyhow::Result<bool> {
-    let stop_controller = command_to_stop_controller(client, facts).await?;
+    let stop_controller = command_to_stop_controller(client, &facts.running.trusted().others).await?;
     let path = directory.join(RECORD);
     let Some(record) = read_record(directory)? else {
         bail!(
@@ -330,9 +383,9 @@ async fn check_after(
     Ok(is_good && stop_controller.is_none())
 }
 
-/// `None` if MetalLB's controller does not run.
-async fn command_to_stop_controller(client: &Client, facts: &ClusterFacts) -> anyhow::Result<Option<String>> {
-    let controller = input::running_controller(client, &facts.running.trusted().others).await?;
+/// `None` if MetalLB's controller runs in none of these namespaces.
+async fn command_to_stop_controller(client: &Client, namespaces: &[String]) -> anyhow::Result<Option<String>> {
+    let controller = input::running_controller(client, namespaces).await?;
     Ok(controller.map(|(namespace, name)| format!("kubectl -n {namespace} scale deployment {name} --replicas=0")))
 }
 
@@ -377,6 +430,8 @@ fn show_comparison(rows: &[Row], sections: &[Section], phase: Phase, screen: &mu
 
 #[cfg(test)]
 mod tests {
+    mod steps;
+
     use super::*;
 
     #[test]

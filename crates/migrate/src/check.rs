@@ -1,5 +1,7 @@
 //! `--check`: what happens to the address of each Service. The allocator decides, and this file only compares.
 
+mod applied;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -7,10 +9,12 @@ use std::sync::Arc;
 use ironlb_diagnose::{AddressState, check_interface, counted, overview};
 use ironlb_ipam::{Overlay, RefusalCause, ServiceVerdict, Verdict, plan};
 use ironlb_model::{
-    AddressRange, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Product, Reason, ReportedInterface, ServiceId,
-    ServiceSelection, Severity, Snapshot, is_subnet,
+    AddressRange, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Pools, Product, Reason, ReportedInterface,
+    ServiceId, ServiceSelection, Severity, Snapshot, is_subnet,
 };
+use serde_json::Value;
 
+pub use self::applied::applied_objects;
 use crate::convert::Converted;
 use crate::render::HEADER;
 
@@ -319,20 +323,51 @@ pub fn wider_exposure(converted: &Converted, is_accepted: bool) -> Vec<(Severity
     converted.notes.iter().filter(|note| note.widens_exposure).map(|note| (severity, note.to_string())).collect()
 }
 
-/// Takes from the conversion what the cluster does not have yet.
+/// True if the cluster has Eips, and none of them has an address of MetalLB's pools.
+pub fn is_pilot(snapshot: &Snapshot, converted: &Converted) -> bool {
+    let converted = converted_objects(converted);
+    let overlaps = |eip: &Arc<Eip>| converted.eips.values().any(|pool| !pool.span.intersection(&eip.span).is_empty());
+    !snapshot.eips.is_empty() && !snapshot.eips.values().any(overlaps)
+}
+
+/// Takes from the conversion what the cluster does not have yet. Beside applied Eips, it adds only the Eips that a
+/// Service needs, because the user may have dropped an unused pool.
 pub fn suppose(snapshot: &mut Snapshot, converted: &Converted, has_settings: bool) {
-    if snapshot.eips.is_empty() {
-        for object in converted.objects.iter().filter(|object| object["kind"] == "Eip") {
-            let Ok(object) = serde_json::from_value(object.clone()) else { continue };
-            let (eip, _) = ironlb_translate::eip(&object);
-            snapshot.eips.insert(eip.name.clone(), Arc::new(eip));
-        }
+    let mut eips = converted_objects(converted).eips;
+    if !snapshot.eips.is_empty() {
+        let applied = Pools::new(snapshot);
+        let in_use = snapshot.services.values().flat_map(|service| service.addresses());
+        let without_eip: Vec<IpAddr> = in_use.filter(|address| applied.spanning(*address).is_none()).collect();
+        eips.retain(|_, eip| without_eip.iter().any(|address| eip.spans(*address)));
     }
+    snapshot.eips.extend(eips);
 
     if !has_settings && let Some(class) = &converted.class {
         snapshot.settings.load_balancer_class.clone_from(class);
         snapshot.settings.service_selection = ServiceSelection::Annotated;
     }
+}
+
+/// The converted Eips, BgpConf and BgpPeers, as ironlb would read them.
+fn converted_objects(converted: &Converted) -> Snapshot {
+    fn read<O: serde::de::DeserializeOwned>(object: &Value, kind: &str) -> Option<O> {
+        if object["kind"] == kind { serde_json::from_value(object.clone()).ok() } else { None }
+    }
+
+    let mut snapshot = Snapshot::default();
+    for object in &converted.objects {
+        if let Some(object) = read(object, "Eip") {
+            let (eip, _) = ironlb_translate::eip(&object);
+            snapshot.eips.insert(eip.name.clone(), Arc::new(eip));
+        } else if let Some(object) = read(object, "BgpConf") {
+            let (conf, _) = ironlb_translate::bgp_conf(&object);
+            snapshot.bgp_confs.insert(conf.name.clone(), Arc::new(conf));
+        } else if let Some(object) = read(object, "BgpPeer") {
+            let (peer, _) = ironlb_translate::bgp_peer(&object);
+            snapshot.bgp_peers.insert(peer.name.clone(), Arc::new(peer));
+        }
+    }
+    snapshot
 }
 
 /// The addresses as one text.
