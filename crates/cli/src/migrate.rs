@@ -416,6 +416,11 @@ fn show_comparison(rows: &[Row], sections: &[Section], phase: Phase, screen: &mu
         bad += lines.iter().filter(|(severity, _)| *severity == Severity::Error).count();
     }
 
+    if rows.is_empty() && bad == 0 {
+        screen.paragraph(Tone::Warning, &format!("No Service was checked, because {RECORD} lists none of MetalLB's."));
+        return true;
+    }
+
     let all = counted(rows.len(), "Service");
     let problems = counted(bad, "problem");
     let summary = match (bad, phase) {

@@ -282,3 +282,12 @@ async fn only_an_eip_with_bgp_needs_the_permission_for_bgp_objects() {
         assert!(bgp.check().await.unwrap_err().to_string().contains(part.permission()), "{part:?}");
     }
 }
+
+#[tokio::test]
+async fn check_of_no_service_passes_and_says_so() {
+    let outcome = Site { addresses: &[], ..Site::default() }.check().await.unwrap();
+
+    assert!(outcome.passes, "{outcome:?}");
+    assert!(outcome.text.contains("No Service was checked"), "{outcome:?}");
+    assert!(!outcome.text.contains("will not change"), "{outcome:?}");
+}
