@@ -102,16 +102,15 @@ fn check_session(
         return;
     }
 
-    // A session may wait for BFD before its OPEN. With any other error, BFD is down only as a result.
-    if let Some(why) = &session.why_bfd_is_down
-        && matches!(session.error, SessionError::BfdDown | SessionError::Other)
+    let down = DownSession { snapshot, report, session, peering };
+    if let Some(why_bfd_is_down) = &session.why_bfd_is_down
+        && down.may_be_caused_by_bfd()
     {
-        let message = format!("{why}; the BGP session is down too");
+        let message = format!("{why_bfd_is_down}; the BGP session is down too: {}", down.facts(why));
         found.add_with_fix(Reason::BfdDown, object, message, fix_for_bfd(report, peering));
         return;
     }
 
-    let down = DownSession { snapshot, report, session, peering };
     let (severity, mut fixes) = (down.severity(), down.fixes());
     if severity == Severity::Warning && !down.router_serves_others() {
         fixes.insert(0, "Another session carries the same routes, so no action is needed if this router is a standby.");

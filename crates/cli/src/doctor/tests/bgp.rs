@@ -18,7 +18,6 @@ fn problems_of_bgp_are_found() {
             with_session(&json!({"state": "IDLE", "lastErrorCode": "Timeout", "bfd": {"state": "Down"}})),
             "Error BgpSessionDown",
         ),
-        (with_session(&json!({"state": "CONNECT", "bfd": {"state": "Down"}})), "Error BfdDown"),
         (with_session(&json!({"bfd": null})), "Warning BfdDisabled"),
         (with_session(&json!({"gracefulRestart": false})), "Warning GracefulRestartDisabled"),
         (
@@ -35,6 +34,68 @@ fn problems_of_bgp_are_found() {
         (json!({"BgpPeer leaf": {"spec": {"conf": {"authPassword": "p"}}}}), "Warning PlaintextPassword"),
         (json!({"Speaker n1": {"status": {"bgp": {"listeners": listeners}}}}), "Warning BgpListenFailed"),
     ]);
+}
+
+/// The session of n1 is down with this error. `bfd` is `spec.bfd` of the BgpPeer. BFD is down too, unless that is null.
+fn with_error(code: &str, bfd: &Value) -> Value {
+    let state = if bfd.is_null() { json!(null) } else { json!({"state": "Down"}) };
+    let mut patch =
+        with_session(&json!({"state": "IDLE", "lastError": "the observed error", "lastErrorCode": code, "bfd": state}));
+    patch["BgpPeer leaf"] = json!({"spec": {"bfd": bfd}});
+    patch
+}
+
+#[test]
+fn each_kind_of_session_error_is_shown_with_and_without_bfd() {
+    for code in [
+        "SpeakerExited",
+        "ConnectionRefused",
+        "ConnectionClosed",
+        "Unreachable",
+        "Timeout",
+        "BadPeerAs",
+        "BadLocalAs",
+        "BfdDown",
+        "BadRouterId",
+        "HoldTimerExpired",
+        "PrefixLimit",
+        "OtherSession",
+        "AdministrativeShutdown",
+        "Other",
+        "OfALaterVersion",
+    ] {
+        for bfd in [json!(null), json!({"enabled": true}), json!({"enabled": true, "strict": true})] {
+            let text = examine(&facts(&with_error(code, &bfd))).text().to_string();
+
+            let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(line.contains("the observed error"), "{code} with BFD {bfd}: {text}");
+        }
+    }
+}
+
+#[test]
+fn bfd_is_blamed_only_if_it_has_ended_the_session_or_the_session_waits_for_it() {
+    let (loose, strict) = (json!({"enabled": true}), json!({"enabled": true, "strict": true}));
+
+    assert_rows([
+        (with_error("BfdDown", &loose), "Error BfdDown"),
+        (with_error("Other", &strict), "Error BfdDown"),
+        (with_error("Other", &loose), "Error BgpSessionDown"),
+        (with_error("Timeout", &strict), "Error BgpSessionDown"),
+    ]);
+}
+
+#[test]
+fn passive_session_without_a_listener_is_named_although_bfd_is_down() {
+    for is_strict in [false, true] {
+        let mut patch = with_error("Other", &json!({"enabled": true, "strict": is_strict}));
+        patch["BgpPeer leaf"]["spec"]["transport"] = json!({"passiveMode": true});
+        patch["BgpConf default"] = json!({"spec": {"listenPort": -1}});
+
+        let fix = examine(&facts(&patch)).json()["findings"][0]["fix"].to_string();
+
+        assert!(fix.contains("spec.transport.passiveMode"), "strict: {is_strict}: {fix}");
+    }
 }
 
 #[test]
@@ -218,7 +279,7 @@ fn router_in_another_subnet_changes_the_fix() {
             is_named: true,
         },
         Row {
-            session: without_bfd("CONNECT"),
+            session: json!({"state": "CONNECT", "lastErrorCode": "BfdDown", "bfd": {"state": "Down"}}),
             router: far,
             is_multihop: false,
             text: "spec.bfd.multihop",

@@ -50,6 +50,17 @@ impl DownSession<'_> {
         }
     }
 
+    /// True if BFD has ended the session, or the OPEN may wait for BFD. In all other cases, BFD is down only as a
+    /// result, because most routers start it after the BGP session.
+    pub(super) fn may_be_caused_by_bfd(&self) -> bool {
+        let is_strict = self.peering.and_then(|peering| peering.bfd.as_ref()).is_some_and(|bfd| bfd.strict);
+        match self.session.error {
+            SessionError::BfdDown => true,
+            SessionError::Other => is_strict && !self.waits_without_listener(),
+            _ => false,
+        }
+    }
+
     /// The likeliest fix is first.
     pub(super) fn fixes(&self) -> Vec<&'static str> {
         if self.waits_without_listener() {
