@@ -150,12 +150,20 @@ fn check_established_session(
     }
 
     if !session.has_bfd {
-        let detection_time = match peering.map(|peering| peering.timers.hold_time.as_secs()) {
+        let detection_time = match hold_seconds(report, session, peering) {
             Some(0) => "the hold time is 0, so the session never times out".to_owned(),
             Some(1..=SHORT_HOLD_SECONDS) => return,
             Some(seconds) => format!("up to {seconds} s, compared with less than a second with BFD"),
             None => String::new(),
         };
         found.add(Reason::BfdDisabled, object, detection_time);
+    }
+}
+
+/// The negotiated hold time, which the router can make shorter than that of the BgpPeer.
+fn hold_seconds(report: &SpeakerReport, session: &SessionDetails, peering: Option<&Peering>) -> Option<u64> {
+    match report.bgp.sessions.get(&session.peer).and_then(|reported| reported.negotiated_hold_seconds) {
+        Some(negotiated) => u64::try_from(negotiated).ok(),
+        None => peering.map(|peering| peering.timers.hold_time.as_secs()),
     }
 }

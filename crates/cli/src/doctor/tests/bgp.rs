@@ -99,6 +99,15 @@ fn passive_session_without_a_listener_is_named_although_bfd_is_down() {
 }
 
 #[test]
+fn warning_about_bfd_uses_the_negotiated_hold_time() {
+    let negotiated = |seconds: u64| with_session(&json!({"bfd": null, "holdSeconds": seconds}));
+
+    assert_eq!(names(&facts(&negotiated(9))), "");
+    let text = examine(&facts(&negotiated(30))).text().to_string();
+    assert!(text.contains("up to 30 s"), "{text}");
+}
+
+#[test]
 fn the_newest_error_of_a_session_chooses_its_fix() {
     for (error, want) in [
         ("BadPeerAs", "spec.conf.peerAs"),
