@@ -7,7 +7,7 @@ use ironlb_model::well_known::condition::{ACCEPTED, READY};
 use ironlb_model::{Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot};
 
 use crate::connections::other_default_interface;
-use crate::eip::ready::{check_interface, check_peers};
+use crate::eip::ready::{check_interface, check_nodes, check_peers, check_sessions};
 use crate::eip::{EipProjection, project_eips};
 use crate::finding::{Findings, Installation};
 use crate::service::visible_overlay;
@@ -53,6 +53,14 @@ fn check_network(
         check_placement(eip, lans, found);
     }
 
+    // The errors of these two checks have their own findings, and the BgpPeers report a missing BgpConf.
+    if check_nodes(snapshot, eip).is_ok()
+        && check_peers(snapshot, eip).is_ok()
+        && let Err((reason, message)) = check_sessions(snapshot, eip)
+        && reason != Reason::BgpNotConfigured
+    {
+        found.add(reason, object(eip), message);
+    }
     if let Some(message) = missing_gateway(snapshot, eip) {
         found.add(Reason::AsymmetricRouting, object(eip), message);
     }

@@ -82,7 +82,8 @@ fn describe_unavailable(pools: &AllocatablePools<'_>, index: EipIndex) -> Option
     Some(format!("; cannot allocate {first} ({by}){more}"))
 }
 
-fn check_nodes(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
+/// Fails if the Eip selects no node.
+pub(crate) fn check_nodes(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if snapshot.nodes.is_empty() || snapshot.nodes.values().any(|node| eip.selects(node)) {
         return Ok(());
     }
@@ -111,7 +112,7 @@ fn peers_field(eip: &Eip) -> &'static str {
 }
 
 /// Fails if the Eip uses BGP, and the objects give none of its nodes a session for its routes.
-fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
+pub(crate) fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if !eip.in_bgp() {
         return Ok(());
     }

@@ -108,6 +108,26 @@ fn warning_about_bfd_uses_the_negotiated_hold_time() {
 }
 
 #[test]
+fn eip_without_a_fitting_peer_is_an_error() {
+    let rack = |name: &str| json!({"matchLabels": {"rack": name}});
+    let selecting = |of_eip: &str| {
+        json!({
+            "Node n1": {"metadata": {"labels": {"rack": "a"}}}, "Node n2": {"metadata": {"labels": {"rack": "b"}}},
+            "BgpPeer leaf": {"spec": {"nodeSelector": rack("a")}},
+            "Eip routed": {"spec": {"nodeSelector": rack(of_eip)}}, "Service far": null,
+        })
+    };
+    let ipv6 = json!({"Eip routed": {"spec": {"address": "2001:db8::/126"}}, "Service far": null});
+
+    assert_rows([
+        (ipv6, "Error AddressFamilyNotEnabled"),
+        (selecting("a"), ""),
+        (selecting("b"), "Error NoBgpPeer"),
+        (selecting("typo"), "Error NodeNotSelected"),
+    ]);
+}
+
+#[test]
 fn the_newest_error_of_a_session_chooses_its_fix() {
     for (error, want) in [
         ("BadPeerAs", "spec.conf.peerAs"),
