@@ -69,20 +69,32 @@ fn check_peers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings)
 fn check_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for report in snapshot.speakers.values().filter(|report| report.ready) {
         let Some(details) = ironlb.speakers.get(&report.node) else { continue };
-        if ironlb.openelb_pods.contains_key(&report.node) || ironlb.metallb_pods.contains_key(&report.node) {
-            // That pod has the sessions and the port.
-            continue;
-        }
-        if let Some(error) = &details.listen_error {
+        // The pod of a former load balancer has the sessions and the port.
+        let has_old_pod =
+            ironlb.openelb_pods.contains_key(&report.node) || ironlb.metallb_pods.contains_key(&report.node);
+        if !has_old_pod && let Some(error) = &details.listen_error {
             found.add(Reason::BgpListenFailed, ObjectRef::Node(report.node.clone()), error);
         }
         for one in &details.sessions {
-            let peering = snapshot.bgp_peers.get(&one.peer).and_then(|peer| peer.peering.as_ref());
+            if has_old_pod && !is_misconfigured(snapshot, report, &one.peer) {
+                continue;
+            }
+            let peering = peering_of(snapshot, &one.peer);
             if !peering.is_some_and(|peering| peering.admin_down) {
                 check_session(snapshot, report, one, peering, found);
             }
         }
     }
+}
+
+/// True if the node should have this session, and could not open it even without a former load balancer.
+pub(super) fn is_misconfigured(snapshot: &Snapshot, report: &SpeakerReport, peer: &str) -> bool {
+    let is_disabled = peering_of(snapshot, peer).is_some_and(|peering| peering.admin_down);
+    !is_disabled && report.bgp.refused.get(peer).is_some_and(|reason| *reason != Reason::OtherLoadBalancer)
+}
+
+fn peering_of<'a>(snapshot: &'a Snapshot, peer: &str) -> Option<&'a Peering> {
+    snapshot.bgp_peers.get(peer)?.peering.as_ref()
 }
 
 fn check_session(

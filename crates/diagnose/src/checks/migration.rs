@@ -5,6 +5,7 @@ mod openelb;
 
 use ironlb_model::{Part, Reason, Severity, Snapshot};
 
+use super::bgp::is_misconfigured;
 use crate::finding::{Findings, Installation, ObjectFinding};
 
 const KEEP_PODS: &str = "Do not delete these pods yet, because they may announce addresses that ironlb does not. The \
@@ -41,6 +42,11 @@ fn why_not_taken_over(snapshot: &Snapshot, ironlb: &Installation) -> Option<Stri
     }
     if !snapshot.speakers.values().any(|report| report.ready) {
         return Some("no speaker of ironlb is ready".to_owned());
+    }
+    for report in snapshot.speakers.values().filter(|report| report.ready) {
+        if let Some(peer) = report.bgp.refused.keys().find(|peer| is_misconfigured(snapshot, report, peer)) {
+            return Some(format!("ironlb cannot open the session of node {} with BgpPeer {peer}", report.node));
+        }
     }
     let (address, service) = snapshot.foreign_addresses().next()?;
     Some(format!("ironlb has not taken over {address} of Service {}", service.id))

@@ -115,3 +115,55 @@ fn the_old_speakers_must_stay_until_ironlb_has_taken_over() {
         }
     }
 }
+
+/// The cluster with this patch after the hand-over from MetalLB, and from OpenELB. The old pod of n1 still runs.
+fn beside_old_pod(patch: &Value) -> [(ClusterFacts, &'static str); 2] {
+    let (mut from_metallb, mut from_openelb) = (facts(patch), facts(patch));
+    from_metallb.installation.metallb_pods.insert("n1".into(), "old/speaker".to_owned());
+    from_openelb.installation.openelb_pods.insert("n1".into(), "old/speaker".to_owned());
+    [(from_metallb, "Warning OtherLoadBalancer"), (from_openelb, "Warning OpenElbRunning")]
+}
+
+fn with_refusal(reason: &str) -> Value {
+    with_session(&json!({"state": "IDLE", "bfd": null, "reason": reason, "lastError": "the observed error"}))
+}
+
+#[test]
+fn old_pod_does_not_hide_a_session_that_ironlb_cannot_open() {
+    for reason in ["BgpPasswordMissing", "DuplicateNeighbor", "NoSourceAddress"] {
+        for (facts, warning) in beside_old_pod(&with_refusal(reason)) {
+            let expected = format!("Error {reason}, {warning}");
+
+            assert_step(&facts, &expected, "the observed error");
+            assert_step(&facts, &expected, "Do not delete these pods yet");
+        }
+    }
+}
+
+#[test]
+fn session_that_waits_for_the_hand_over_or_is_disabled_does_not_keep_the_old_pod() {
+    for (facts, warning) in beside_old_pod(&with_refusal("OtherLoadBalancer")) {
+        assert_step(&facts, warning, "one at a time");
+    }
+
+    let mut disabled = with_refusal("BgpPasswordMissing");
+    disabled["BgpPeer leaf"] = json!({"spec": {"conf": {"adminDown": true}}});
+    for (facts, _) in beside_old_pod(&disabled) {
+        assert!(examine(&facts).json().to_string().contains("ironlb has taken over"), "{}", names(&facts));
+    }
+}
+
+#[test]
+fn service_without_a_session_is_expected_while_the_old_pods_run() {
+    let mut patch = with_session(&json!({"state": "IDLE", "bfd": null}));
+    patch["Speaker n1"]["status"]["bgp"]["advertised"] = json!([]);
+    patch["Speaker n1"]["status"]["withheld"] =
+        json!([{"vip": "10.0.0.1", "reason": "BgpSessionDown", "message": "m"}]);
+    patch["Speaker n2"] = json!({"status": {"bgp": {"advertised": []}}});
+    let without_old_pod = examine(&facts(&patch)).text().to_string();
+    assert!(without_old_pod.contains("Service shop/far"), "{without_old_pod}");
+
+    for (facts, warning) in beside_old_pod(&patch) {
+        assert_step(&facts, warning, "one at a time");
+    }
+}
