@@ -166,6 +166,7 @@ pub fn connection_findings(
 ) -> Vec<ObjectFinding> {
     let mut found = Findings::default();
     let mut idle_ports: BTreeMap<&ServiceId, BTreeSet<u16>> = BTreeMap::new();
+    let mut explained_by_comparison = BTreeSet::new();
     for attempt in attempts.iter().filter(|attempt| attempt.outcome != Outcome::Works) {
         let Attempt { target, outcome, .. } = attempt;
         let failure = Failure { snapshot, attempt, attempts, comparisons, own };
@@ -174,6 +175,9 @@ pub fn connection_findings(
             continue;
         }
 
+        if failure.cause_in_comparison().is_some() {
+            explained_by_comparison.insert(&target.service);
+        }
         let (reason, cause) = failure.diagnose();
         found.add(
             reason,
@@ -183,7 +187,12 @@ pub fn connection_findings(
     }
 
     for comparison in comparisons {
-        check_comparison(comparison, &mut found);
+        let service = &comparison.attempt.target.service;
+        if !explained_by_comparison.contains(service)
+            && let Some(advice) = comparison.advice()
+        {
+            found.add(Reason::NodePortsDiffer, ObjectRef::Service(service.clone()), advice);
+        }
     }
     for (service, ports) in idle_ports {
         let message = format!(
@@ -194,15 +203,6 @@ pub fn connection_findings(
     }
     check_shared_subnet(snapshot, own, &mut found);
     found.0
-}
-
-/// Warns about nodes that differ, unless that is already the cause of a failure.
-fn check_comparison(comparison: &Comparison, found: &mut Findings) {
-    let Some(advice) = comparison.advice() else { return };
-    let object = ObjectRef::Service(comparison.attempt.target.service.clone()).to_string();
-    if !found.0.iter().any(|one| one.object == object && one.message.ends_with(&advice)) {
-        found.add(Reason::NodePortsDiffer, object, advice);
-    }
 }
 
 /// Removes each warning about the nodes of the pods that an answer has refuted, or that an error in `found` repeats.

@@ -24,6 +24,8 @@ pub struct ObjectFinding {
     pub severity: Severity,
     /// That of the reason, unless the evidence shows a better one.
     pub fix: String,
+    /// The object, if the finding repeats one of its conditions.
+    pub condition_of: Option<ObjectRef>,
 }
 
 impl ObjectFinding {
@@ -38,6 +40,7 @@ impl ObjectFinding {
             message: message.to_string(),
             severity: reason.severity(),
             fix: reason.fix().to_owned(),
+            condition_of: None,
         }
     }
 }
@@ -52,8 +55,12 @@ impl Findings {
 
     /// Adds nothing if the reason is no problem.
     pub(crate) fn add_named(&mut self, name: &str, object: impl Display, message: impl Display) {
-        if Reason::named(name).severity() != Severity::Info {
-            self.0.push(ObjectFinding::new(name, object, message));
+        self.add_problem(ObjectFinding::new(name, object, message));
+    }
+
+    fn add_problem(&mut self, finding: ObjectFinding) {
+        if finding.severity != Severity::Info {
+            self.0.push(finding);
         }
     }
 
@@ -65,8 +72,9 @@ impl Findings {
         self.0.push(ObjectFinding { fix: fix.to_owned(), ..ObjectFinding::new(reason.name(), object, message) });
     }
 
-    pub(crate) fn add_condition(&mut self, object: impl Display, condition: &Condition) {
-        self.add_named(&condition.reason, object, &condition.message);
+    pub(crate) fn add_condition(&mut self, object: &ObjectRef, condition: &Condition) {
+        let finding = ObjectFinding::new(&condition.reason, object, &condition.message);
+        self.add_problem(ObjectFinding { condition_of: Some(object.clone()), ..finding });
     }
 }
 

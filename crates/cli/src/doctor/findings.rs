@@ -108,7 +108,7 @@ impl Findings {
 
     pub(super) fn with_test(found: Vec<ObjectFinding>, test: Test) -> Self {
         let mut all: BTreeMap<Kind, Cases> = BTreeMap::new();
-        for ObjectFinding { reason, name, object, message, severity, fix } in found {
+        for ObjectFinding { reason, name, object, message, severity, fix, .. } in found {
             all.entry((severity, reason, fix, name)).or_default().entry(message).or_default().push(object);
         }
         Self { all, test }

@@ -78,7 +78,7 @@ fn add_conditions(projection: &EipProjection<'_>, found: &mut Findings) {
         let is_duplicate = condition.kind == READY && !is_only_in_ready;
         let is_expected = condition.kind == Reason::EipExhausted && is_full_by_design;
         if !is_duplicate && !is_expected {
-            found.add_condition(object(projection.eip), condition);
+            found.add_condition(&object(projection.eip), condition);
         }
     }
 }

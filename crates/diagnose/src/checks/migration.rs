@@ -3,7 +3,7 @@
 mod metallb;
 mod openelb;
 
-use ironlb_model::{Part, Reason, Severity, Snapshot};
+use ironlb_model::{ObjectRef, Part, Reason, Severity, Snapshot};
 
 use super::bgp::is_misconfigured;
 use crate::finding::{Findings, Installation, ObjectFinding};
@@ -22,7 +22,7 @@ fn is_caused_by_old_speakers(finding: &ObjectFinding) -> bool {
     match finding.reason {
         Reason::MultipleResponders | Reason::NotYetAnnounced => true,
         // These speakers still advertise the Service. A session that is down on another node has its own finding.
-        Reason::BgpSessionDown | Reason::NoLocalEndpoint => finding.object.starts_with("Service "),
+        Reason::BgpSessionDown | Reason::NoLocalEndpoint => matches!(finding.condition_of, Some(ObjectRef::Service(_))),
         _ => false,
     }
 }

@@ -34,11 +34,14 @@ pub(super) struct Failure<'a> {
 impl Failure<'_> {
     /// The reason, and the causes for the message. The likeliest cause comes first.
     pub(super) fn diagnose(&self) -> (Reason, String) {
+        if let Some(advice) = self.cause_in_comparison() {
+            return (Reason::AddressUnreachable, advice);
+        }
         match self.attempt.outcome {
             Outcome::NoRoute => (Reason::ConnectionNotVerified, "add a route to test this port".to_owned()),
             Outcome::Stalled => (Reason::AddressUnreachable, self.explain_stalled()),
-            Outcome::Refused => self.cause_in_cluster().unwrap_or_else(|| self.explain_refused()),
-            _ => self.cause_in_cluster().unwrap_or_else(|| self.explain_unanswered()),
+            Outcome::Refused => self.cause_in_pods().unwrap_or_else(|| self.explain_refused()),
+            _ => self.cause_in_pods().unwrap_or_else(|| self.explain_unanswered()),
         }
     }
 
@@ -65,16 +68,22 @@ impl Failure<'_> {
         self.comparison().is_some_and(Comparison::announcers_work)
     }
 
-    /// The cause if the nodes or the pods explain the failure. Such a fault mostly affects all ports and both families.
-    fn cause_in_cluster(&self) -> Option<(Reason, String)> {
-        let service = &self.attempt.target.service;
-        if let Some(comparison) = self.comparison_of_service().filter(|one| one.reaches_a_pod()) {
-            let advice = comparison.advice().filter(|_| !comparison.announcers_work())?;
-            return Some((Reason::AddressUnreachable, advice));
+    /// The advice if the nodes differ, and that explains the failure. Such a fault mostly affects all ports and both
+    /// families.
+    pub(super) fn cause_in_comparison(&self) -> Option<String> {
+        if matches!(self.attempt.outcome, Outcome::NoRoute | Outcome::Stalled) {
+            return None;
         }
+        self.comparison_of_service().filter(|comparison| !comparison.announcers_work())?.advice()
+    }
+
+    /// The cause if the pods are on failed nodes.
+    fn cause_in_pods(&self) -> Option<(Reason, String)> {
+        let service = &self.attempt.target.service;
         // A node can seem to be down only because its speaker is missing, so any other explanation comes first.
         let mut of_service = self.attempts.iter().filter(|other| other.target.service == *service);
         if of_service.any(|other| other.outcome == Outcome::Works)
+            || self.comparison_of_service().is_some_and(Comparison::reaches_a_pod)
             || self.comparison_of_service().is_some_and(Comparison::has_answer_beside_a_pod)
             || !is_allowed_source(self.snapshot, &self.attempt.target, self.own)
         {
