@@ -20,7 +20,7 @@ mod update;
 
 pub use capability::Capability;
 pub(crate) use capability::{Abilities, GracefulRestart};
-pub(crate) use frame::HeaderError;
+pub(crate) use frame::{HEADER_LEN, HeaderError};
 pub use frame::{MAX_MESSAGE_LEN, MessageKind, keepalive, split};
 pub use notification::Notification;
 pub use open::Open;

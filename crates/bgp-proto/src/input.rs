@@ -119,6 +119,11 @@ pub enum Notice {
     EndOfRibReceived(IpFamily),
     /// The peer requested all routes of this family again.
     RefreshRequested(IpFamily),
+    /// The peer sent this OPEN, which may be invalid or unacceptable. The bytes include the header.
+    OpenReceived(Vec<u8>),
+    /// The peer sent this UPDATE or ROUTE-REFRESH with an error, or this invalid header. Valid UPDATEs have no such
+    /// notice, because they would copy the peer's routing table into the log.
+    FaultyMessage(Vec<u8>),
     /// An UPDATE had an error. Its routes count as withdrawn.
     TreatedAsWithdraw(Fault),
     /// An attribute of an UPDATE had an error and was ignored.

@@ -422,6 +422,7 @@ impl Task {
 
     fn queue_bytes(&mut self, id: ConnectionId, bytes: &[u8]) {
         if let Some(connection) = self.connections.get_mut(&id) {
+            self.report.log_sent(bytes);
             connection.push(bytes);
         }
     }

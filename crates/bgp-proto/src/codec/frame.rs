@@ -3,7 +3,7 @@
 use super::iana::message;
 
 /// The length of the header: marker, length and type (RFC 4271 §4.1).
-pub(super) const HEADER_LEN: usize = 19;
+pub(crate) const HEADER_LEN: usize = 19;
 
 /// The longest message in bytes (RFC 4271 §4.1).
 pub const MAX_MESSAGE_LEN: u16 = 4096;
@@ -60,7 +60,8 @@ impl MessageKind {
     }
 
     /// The type of an encoded message. The last byte of the header has it.
-    pub(crate) fn of_message(message: &[u8]) -> Option<Self> {
+    #[must_use]
+    pub fn of_message(message: &[u8]) -> Option<Self> {
         Self::from_number(*message.get(HEADER_LEN - 1)?)
     }
 

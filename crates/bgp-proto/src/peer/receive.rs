@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use super::{Counters, Peer, Slot};
 use crate::codec::iana::family_of;
-use crate::codec::{MessageKind, Notification, Open, RefreshKind, RouteRefresh, UpdateError, inspect, split};
+use crate::codec::{
+    HEADER_LEN, MessageKind, Notification, Open, RefreshKind, RouteRefresh, UpdateError, inspect, split,
+};
 use crate::fsm::{Event, Link};
 use crate::{ConnectionId, DownReason, Notice, State, negotiate};
 
@@ -48,6 +50,7 @@ impl Peer {
         let frame = match split(stream) {
             Ok(frame) => frame?,
             Err(error) => {
+                self.push_notice(Notice::FaultyMessage(stream.iter().take(HEADER_LEN).copied().collect()));
                 self.step(slot, Event::Fault(error.into(), error.notification()));
                 // After an invalid header, the start of the next message is unknown.
                 return Some(stream.len());
@@ -55,15 +58,19 @@ impl Peer {
         };
 
         Counters::add(&mut self.counters.received, frame.kind);
+        let message = stream.get(..frame.len).unwrap_or_default();
         match frame.kind {
-            MessageKind::Open => self.receive_open(slot, frame.body),
-            MessageKind::Update => self.receive_update(slot, frame.body),
+            MessageKind::Open => {
+                self.push_notice(Notice::OpenReceived(message.to_vec()));
+                self.receive_open(slot, frame.body);
+            }
+            MessageKind::Update => self.receive_update(slot, message, frame.body),
             MessageKind::Notification => {
                 let notification = Notification::decode(frame.body).unwrap_or(Notification::new(0, 0, Vec::new()));
                 self.step(slot, Event::Notification(notification));
             }
             MessageKind::Keepalive => self.step(slot, Event::Keepalive),
-            MessageKind::RouteRefresh => self.receive_refresh(slot, frame.body),
+            MessageKind::RouteRefresh => self.receive_refresh(slot, message, frame.body),
         }
         Some(frame.len)
     }
@@ -94,7 +101,7 @@ impl Peer {
         }
     }
 
-    fn receive_update(&mut self, slot: Slot, body: &[u8]) {
+    fn receive_update(&mut self, slot: Slot, message: &[u8], body: &[u8]) {
         let session = self.fsm(slot).filter(|fsm| fsm.state == State::Established);
         let Some(negotiated) = session.and_then(|fsm| fsm.negotiated.as_ref()) else {
             // The state machine rejects an UPDATE outside a session.
@@ -102,11 +109,12 @@ impl Peer {
         };
         let update = match inspect(body, negotiated.update_context()) {
             Ok(update) => update,
-            Err(error) => return self.reject_update(slot, error),
+            Err(error) => return self.reject_update(slot, message, error),
         };
         let exceeded_families = self.received.count(&update);
 
         if let Some(fault) = update.treated_as_withdraw {
+            self.push_notice(Notice::FaultyMessage(message.to_vec()));
             self.push_notice(Notice::TreatedAsWithdraw(fault));
         }
         for fault in update.discarded {
@@ -122,12 +130,13 @@ impl Peer {
         self.step(slot, Event::Update);
     }
 
-    fn reject_update(&mut self, slot: Slot, error: UpdateError) {
+    fn reject_update(&mut self, slot: Slot, message: &[u8], error: UpdateError) {
+        self.push_notice(Notice::FaultyMessage(message.to_vec()));
         let notification = error.notification();
         self.step(slot, Event::Fault(DownReason::Update(error), notification));
     }
 
-    fn receive_refresh(&mut self, slot: Slot, body: &[u8]) {
+    fn receive_refresh(&mut self, slot: Slot, message: &[u8], body: &[u8]) {
         if self.fsm(slot).is_none_or(|fsm| fsm.state != State::Established) {
             return self.step(slot, Event::RouteRefresh);
         }
@@ -135,6 +144,7 @@ impl Peer {
         let refresh = match RouteRefresh::decode(body) {
             Ok(refresh) => refresh,
             Err(error) => {
+                self.push_notice(Notice::FaultyMessage(message.to_vec()));
                 let notification = error.notification();
                 return self.step(slot, Event::Fault(error.into(), notification));
             }

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_bgp_proto::codec::iana::{cease, error};
+use ironlb_bgp_proto::codec::{MessageKind, Notification};
 use ironlb_bgp_proto::{COUNTED_AT_MOST, Counters, Down, DownReason, Negotiated, Notice, OwnAddresses, Peer, State};
 use ironlb_host::clock::now;
 use ironlb_model::{SessionError, Timestamp};
-use tracing::{debug, info, warn};
+use tracing::{debug, info, trace, warn};
 
 use crate::bfd;
 use crate::connection_path::ConnectionPath;
@@ -25,6 +26,10 @@ const NUMBERS_AFTER_ALL_ROUTES: Duration = Duration::from_millis(100);
 /// Without this time, the status would alternate between the two errors while the peer is away. Chosen: many times
 /// longer than the time between two such errors.
 const UNREACHABLE_KEPT: Duration = Duration::from_mins(5);
+
+/// The log has at most this many bytes of a message. Chosen: enough for a usual OPEN, and for the attributes of a usual
+/// UPDATE.
+const LOGGED_BYTES: usize = 512;
 
 pub(super) struct Report {
     name: Arc<str>,
@@ -113,11 +118,13 @@ impl Report {
         let retry_in = down.retry_at.map(|at| at.since(now()));
         // While a peer is not reachable, each attempt ends here. `set_trouble` has already logged the error.
         if down.was_up || down.sent.is_some() || self.status.trouble.is_none() {
+            let data = data_of_error(down);
             info!(
                 peer = &*self.name,
                 reason = down.reason.category(),
                 error = %down.reason,
                 sent = down.sent.as_ref().map(tracing::field::display),
+                data = data.as_deref().map(Hex).map(tracing::field::display),
                 retry_in = retry_in.map(tracing::field::debug),
                 was_up = down.was_up,
                 "session is down"
@@ -144,6 +151,18 @@ impl Report {
         self.is_urgent = true;
     }
 
+    /// Each kind has its own line of code, because the log limit counts by line.
+    pub(super) fn log_sent(&self, message: &[u8]) {
+        let peer = &*self.name;
+        match MessageKind::of_message(message) {
+            Some(MessageKind::Open) => debug!(peer, bytes = %Hex(message), "sending an OPEN"),
+            Some(MessageKind::Update) => trace!(peer, bytes = %Hex(message), "sending an UPDATE"),
+            Some(MessageKind::RouteRefresh) => trace!(peer, bytes = %Hex(message), "sending a ROUTE-REFRESH"),
+            // `on_down` logs a NOTIFICATION. KEEPALIVEs have no content.
+            Some(MessageKind::Notification | MessageKind::Keepalive) | None => {}
+        }
+    }
+
     pub(super) fn log_notice(&self, notice: &Notice) {
         let peer = &*self.name;
         match notice {
@@ -156,6 +175,8 @@ impl Report {
             Notice::RefreshRequested(family) => {
                 info!(peer, family = family.afi_safi_name(), "the peer sent a ROUTE-REFRESH; sending all routes again")
             }
+            Notice::OpenReceived(message) => debug!(peer, bytes = %Hex(message), "received an OPEN"),
+            Notice::FaultyMessage(message) => debug!(peer, bytes = %Hex(message), "received a message with an error"),
             Notice::TreatedAsWithdraw(fault) => {
                 warn!(peer, %fault, "received an UPDATE with an error; treating its routes as withdrawn");
             }
@@ -305,6 +326,28 @@ impl Report {
     }
 }
 
+/// Shows at most [`LOGGED_BYTES`] in hex, so that no text of a peer gets into the log.
+struct Hex<'a>(&'a [u8]);
+
+impl fmt::Display for Hex<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for byte in self.0.iter().take(LOGGED_BYTES) {
+            write!(f, "{byte:02x}")?;
+        }
+        if self.0.len() > LOGGED_BYTES {
+            write!(f, "... ({} bytes)", self.0.len())?;
+        }
+        Ok(())
+    }
+}
+
+/// The data of a NOTIFICATION that refuses a message. It names the field, the capability or the attribute (RFC 4271
+/// section 6).
+fn data_of_error(down: &Down) -> Option<Vec<u8>> {
+    let Notification { code, data, .. } = down.notification()?.inner();
+    (matches!(code, error::HEADER | error::OPEN | error::UPDATE) && !data.is_empty()).then_some(data)
+}
+
 /// True if one side has rejected the OPEN of the other, for example because of its AS number.
 fn is_rejected_open(down: &Down) -> bool {
     down.notification().is_some_and(|notification| notification.code == error::OPEN)
@@ -325,7 +368,6 @@ fn is_failure(reason: &DownReason) -> bool {
 mod tests {
     use std::io::{Error, ErrorKind};
 
-    use ironlb_bgp_proto::codec::Notification;
     use ironlb_bgp_proto::codec::iana::open;
 
     use super::*;

@@ -5,6 +5,7 @@
 mod fixtures;
 mod leaving;
 mod listening;
+mod logging;
 mod manual_peer;
 mod reconfigured;
 mod transport;
