@@ -283,8 +283,12 @@ fn chart_values_exist() -> Result<()> {
 
     all_exist("set `speaker.label`", |line| {
         let is_part = |c: char| c == '.' || c.is_ascii_alphanumeric();
-        let set =
-            line.split("--set").skip(1).filter_map(|text| text.trim_start_matches("-string").split_whitespace().next());
+        // The shell removes the quotes, and Helm does not split a value at an escaped comma.
+        let command = line.replace('\'', "").replace("\\,", "");
+        let set = command
+            .split("--set")
+            .skip(1)
+            .filter_map(|text| text.trim_start_matches("-string").split_whitespace().next());
         let set = set.flat_map(|pairs| pairs.split(',')).filter(|pair| pair.contains('='));
         let in_templates = names(line, ".Values.", is_part).into_iter().map(|name| name.trim_start_matches(".Values."));
         let spans = spans(line).filter(|span| !span.ends_with(".yaml")).filter(|span| {
