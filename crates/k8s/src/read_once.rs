@@ -13,6 +13,7 @@ use http::header::DATE;
 use ironlb_model::{
     Controller, EndpointsMap, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot,
 };
+use jiff::Timestamp;
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -239,22 +240,40 @@ async fn controller_namespace(client: &Client) -> Result<String, WatchError> {
 
 /// Reads a Lease. `date` is the date header of the answer.
 fn read_leader(lease: Lease, date: Option<&str>) -> Option<Leader> {
-    let written = time_of_renewal(&lease);
+    let by_server = time_in_managed_fields(&lease);
     let spec = lease.spec?;
     let holder = spec.holder_identity.filter(|holder| !holder.is_empty())?;
     let lasts = spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok()).unwrap_or_default();
 
-    let now = date.and_then(|date| rfc2822::DateTimeParser::new().parse_timestamp(date).ok());
-    let claimed = spec.renew_time.map(|time| time.0.as_second());
-    let renewed_ago = now.zip(written.or(claimed)).map(|(now, renewed)| {
-        Duration::from_secs(u64::try_from(now.as_second().saturating_sub(renewed)).unwrap_or_default())
-    });
-    let clock_offset = claimed.zip(written).map_or(0, |(claimed, written)| claimed.saturating_sub(written));
-    Some(Leader { holder, lasts: Duration::from_secs(lasts), renewed_ago, clock_offset })
+    let now = date.and_then(|date| rfc2822::DateTimeParser::new().parse_timestamp(date).ok()).map(Timestamp::as_second);
+    let by_holder = spec.renew_time.map(|time| time.0.as_second());
+
+    // The later time counts, because the holder's clock can be behind, and the server's entry can be old.
+    let renewed = by_server.max(by_holder);
+    let age = now.zip(renewed).map(|(now, renewed)| u64::try_from(now.saturating_sub(renewed)).unwrap_or_default());
+    Some(Leader {
+        holder,
+        lasts: Duration::from_secs(lasts),
+        renewed_ago: age.map(Duration::from_secs),
+        clock_offset: by_holder.map_or(0, |by_holder| clock_offset(by_holder, by_server, now)),
+    })
 }
 
-/// When the API server stored the last renewal, in seconds since 1970. `spec.renewTime` is by the clock of the holder.
-fn time_of_renewal(lease: &Lease) -> Option<i64> {
+/// The seconds by which the holder's clock is at least wrong. The renewal took place between `by_server` and `now`, so
+/// only a time outside this span shows a wrong clock.
+fn clock_offset(by_holder: i64, by_server: Option<i64>, now: Option<i64>) -> i64 {
+    // With several API servers, the one that answers can be behind the one that wrote.
+    let latest = now.map(|now| by_server.map_or(now, |written| now.max(written)));
+    match (by_server, latest) {
+        (Some(earliest), _) if by_holder < earliest => by_holder.saturating_sub(earliest),
+        (_, Some(latest)) if by_holder > latest => by_holder.saturating_sub(latest),
+        _ => 0,
+    }
+}
+
+/// When the API server stored a renewal, in seconds since 1970. It is the last renewal, except on Kubernetes 1.23, which
+/// keeps the time if only a value changes (kubernetes/kubernetes#109576).
+fn time_in_managed_fields(lease: &Lease) -> Option<i64> {
     let entries = lease.metadata.managed_fields.iter().flatten();
     let renewals =
         entries.filter(|one| one.fields_v1.as_ref().is_some_and(|set| set.0.pointer("/f:spec/f:renewTime").is_some()));
@@ -388,7 +407,8 @@ mod tests {
                 is_expired: false,
             },
             Row { date: soon, renewed: "03:02:05", ago: Some(4), clock_offset: -120, is_expired: false },
-            Row { date: late, renewed: "04:04:05", ago: Some(75), clock_offset: 3600, is_expired: true },
+            Row { date: late, renewed: "03:02:05", ago: Some(75), clock_offset: -120, is_expired: true },
+            Row { date: soon, renewed: "04:04:09", ago: Some(0), clock_offset: 3600, is_expired: false },
             Row { date: Some("yesterday"), renewed: "03:04:05", ago: None, clock_offset: 0, is_expired: false },
             Row { date: None, renewed: "03:04:05", ago: None, clock_offset: 0, is_expired: false },
         ] {
@@ -401,5 +421,28 @@ mod tests {
 
         assert_eq!(read_leader(lease("", "2026-01-02T03:04:05.600000Z"), None), None);
         assert_eq!(read_leader(Lease::default(), None), None);
+    }
+
+    /// That version keeps the time in `managedFields` from the write with which the holder acquired the Lease.
+    #[test]
+    fn lease_of_kubernetes_1_23_shows_a_live_leader_and_a_right_clock() {
+        for (renewed, now) in [("03:04:17", "03:04:18"), ("03:05:35", "03:05:36")] {
+            let lease = serde_json::json!({
+                "metadata": {"managedFields": [{
+                    "manager": "ironlb", "operation": "Update", "time": "2026-01-02T03:04:05Z",
+                    "fieldsV1": {"f:spec": {"f:acquireTime": {}, "f:holderIdentity": {}, "f:renewTime": {}}},
+                }]},
+                "spec": {
+                    "holderIdentity": "a-pod_1", "leaseDurationSeconds": 15,
+                    "acquireTime": "2026-01-02T03:04:05.600000Z", "renewTime": format!("2026-01-02T{renewed}.600000Z"),
+                },
+            });
+            let date = format!("Fri, 02 Jan 2026 {now} GMT");
+
+            let found = read_leader(serde_json::from_value(lease).unwrap(), Some(&date)).unwrap();
+
+            assert_eq!(found.renewed_ago, Some(Duration::from_secs(1)), "{now}");
+            assert_eq!(found.clock_offset, 0, "{now}");
+        }
     }
 }
