@@ -59,6 +59,14 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
         other_load_balancers::search(client, trusted, Forbidden::Fails),
     );
 
+    // The searches send one list after another, so with a silent API server they would take half an hour.
+    let may_list_pods = matches!(pods, Ok(_) | Err(WatchError::Refused { code: 403, .. }));
+    let (openelb_pods, metallb_pods) = if may_list_pods {
+        (pods_by_node(client, trusted, SPEAKER_LABELS, |_| true).await, metallb_orphans(client, trusted).await)
+    } else {
+        (BTreeMap::new(), BTreeMap::new())
+    };
+
     let ClusterView { snapshot, missing } = view;
     snapshot.bgp_confs = objects_or_missing(confs, Part::BgpConfs, missing, &mut snapshot.issues);
     snapshot.bgp_peers = objects_or_missing(peers, Part::BgpPeers, missing, &mut snapshot.issues);
@@ -78,8 +86,8 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
         pods: objects_or_missing(pods, Part::Pods, missing, issues),
         services: objects_or_missing(services, Part::Services, missing, issues),
         refusals,
-        openelb_pods: pods_by_node(client, trusted, SPEAKER_LABELS, |_| true).await,
-        metallb_pods: metallb_orphans(client, trusted).await,
+        openelb_pods,
+        metallb_pods,
     };
 
     // A controller that waits for OpenELB writes no condition about the policy. Before the installation, the ConfigMap
@@ -305,6 +313,29 @@ mod tests {
         ] {
             let state = pod_state(serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap());
             assert_eq!(state.as_ref().map(|state| state.trouble.as_deref()), want, "{status}");
+        }
+    }
+
+    #[tokio::test]
+    async fn pods_of_other_load_balancers_are_not_listed_after_the_list_of_own_pods_has_failed() {
+        for (code, is_listed) in [(403, true), (500, false)] {
+            let server = tower::service_fn(move |request: http::Request<kube::client::Body>| async move {
+                let pod = json!({"metadata": {"name": "old", "resourceVersion": "1"}, "spec": {"nodeName": "n1", "containers": []}});
+                let (status, answer) = match request.uri().path() {
+                    "/api/v1/namespaces/other/pods" => {
+                        (200, json!({"metadata": {"resourceVersion": "1"}, "items": [pod]}))
+                    }
+                    _ => (code, json!({"code": code})),
+                };
+                http::Response::builder().status(status).body(kube::client::Body::from(answer.to_string().into_bytes()))
+            });
+            let trusted = TrustedNamespaces { own: "own".to_owned(), others: vec!["other".to_owned()] };
+            let mut view = ClusterView { snapshot: ironlb_model::Snapshot::default(), missing: Vec::new() };
+
+            let details = read_details(&Client::new(server, "default"), &trusted, &mut view).await;
+
+            assert_eq!(!details.openelb_pods.is_empty(), is_listed, "{code}");
+            assert_eq!(!details.metallb_pods.is_empty(), is_listed, "{code}");
         }
     }
 }
