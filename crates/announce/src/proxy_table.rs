@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ironlb_model::{IpFamily, SpeakerReport, Timestamp};
 
-use crate::Announcements;
+use crate::{Announcements, WithholdCause};
 
 /// Chosen: a kube-proxy that starts is healthy before its first sync, and the report still comes within a minute.
 const REPORT_AFTER: Duration = Duration::from_secs(30);
@@ -18,7 +18,18 @@ const REPORT_AFTER: Duration = Duration::from_secs(30);
 /// report comes before a failover moves them here.
 #[must_use]
 pub fn served_families(decided: &Announcements, report: &SpeakerReport) -> BTreeSet<IpFamily> {
-    decided.candidacies.keys().chain(&report.bgp.advertised).map(|vip| IpFamily::of(*vip)).collect()
+    let elsewhere = decided.withheld.iter().filter(|(_, cause)| can_move_here(cause)).map(|(vip, _)| vip);
+    let vips = decided.candidacies.keys().chain(&report.bgp.advertised).chain(elsewhere);
+    vips.map(|vip| IpFamily::of(*vip)).collect()
+}
+
+/// True if a failover or the end of a drain can bring the vip to this node. With another cause, the node may lack the
+/// IP family of the vip.
+fn can_move_here(cause: &WithholdCause) -> bool {
+    matches!(
+        cause,
+        WithholdCause::OwnedElsewhere { .. } | WithholdCause::OwnerCutOff { .. } | WithholdCause::Draining { .. }
+    )
 }
 
 /// Since when each lookup has shown that the table of a family does not exist.

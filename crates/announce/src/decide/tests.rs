@@ -416,6 +416,26 @@ fn an_address_bound_to_an_interface_is_no_subnet() {
 }
 
 #[test]
+fn node_needs_the_rules_of_kube_proxy_for_each_vip_that_can_move_to_it() {
+    type Change = fn(&mut Snapshot);
+    let rows: [(&str, Change, bool); 3] = [
+        ("another node owns the vip", |_| {}, true),
+        ("this node is drained", |s| edit_node(s, 0, |n| n.drain = Some(DrainCause::Annotation)), true),
+        ("no node has the interface", |s| edit_eip(s, |e| e.interface = InterfaceChoice::Named("eth9".into())), false),
+    ];
+    for (name, change, is_needed) in rows {
+        let mut site = site(2, 1);
+        change(&mut site);
+        let mut view = view(0, 2);
+        view.owners.insert(vip(0), node_name(1));
+
+        let decided = decide(&site, &view, &Memory::default(), NOW);
+
+        assert_eq!(crate::served_families(&decided, &decided.report).contains(&IpFamily::V4), is_needed, "{name}");
+    }
+}
+
+#[test]
 fn a_drained_node_leaves_its_vip_if_another_node_can_announce_it() {
     let mut site = site(2, 1);
     edit_node(&mut site, 0, |n| n.drain = Some(DrainCause::Annotation));
