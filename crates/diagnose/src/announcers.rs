@@ -377,7 +377,11 @@ impl<'a> Announcers<'a> {
     /// endpoint there. The reason of the nodes would fire a critical alert, although a tenant chooses where its pods
     /// run.
     fn reason_for_tenant(&self, vip: &Vip, reason: Reason) -> Reason {
-        let is_misplaced = matches!(reason, Reason::NodeNotOnSubnet | Reason::NodeNotSelected);
+        let is_misplaced = match reason {
+            Reason::NodeNotOnSubnet | Reason::NodeNotSelected => true,
+            Reason::InterfaceNotFound => self.causes.has_usable_interface(vip),
+            _ => false,
+        };
         if is_misplaced && self.causes.is_local(vip) { Reason::NoLocalEndpoint } else { reason }
     }
 

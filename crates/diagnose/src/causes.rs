@@ -152,6 +152,14 @@ impl<'a> Causes<'a> {
         self.reports().filter(move |(node, report)| report.ready && is_able(*node)).map(|(_, report)| report)
     }
 
+    /// True if a node has a working interface that the Eip names, or chooses by the subnet of the vip.
+    pub(crate) fn has_usable_interface(&self, vip: &Vip) -> bool {
+        let Some(eip) = self.eip(vip) else { return false };
+        let mut reported = self.speakers_of(vip).flat_map(|report| &report.interfaces);
+        reported.any(|nic| nic.up && names_interface(eip, nic))
+            || self.on_subnet(vip).iter().any(|nic| is_usable(self.snapshot, nic))
+    }
+
     /// False if the report of `node` shows that no hello of `other` arrives on this interface.
     pub(crate) fn may_hear(&self, node: &NodeName, interface: &InterfaceName, other: &NodeName) -> bool {
         let lan = self.snapshot.speakers.get(node).and_then(|report| report.lans.get(interface));
@@ -244,9 +252,11 @@ fn omits_reasons(report: &SpeakerReport) -> bool {
 }
 
 fn allows_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
-    let is_called = |name: &InterfaceName| nic.name == *name || nic.alternative_names.contains(name);
-    eip.named_interfaces().iter().any(is_called)
-        || (eip.interfaces.is_empty() && eip.interface == InterfaceChoice::BySubnet)
+    names_interface(eip, nic) || (eip.interfaces.is_empty() && eip.interface == InterfaceChoice::BySubnet)
+}
+
+fn names_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
+    eip.named_interfaces().iter().any(|name| nic.name == *name || nic.alternative_names.contains(name))
 }
 
 fn is_usable(snapshot: &Snapshot, (node, nic): &Nic<'_>) -> bool {

@@ -745,6 +745,31 @@ fn reason_of_one_node_is_not_the_cause_while_another_node_could_announce() {
     ]);
 }
 
+#[test]
+fn missing_interface_is_the_cause_for_a_local_service_only_if_no_node_could_announce() {
+    use ironlb_model::InterfaceChoice::{BySubnet, CanReach, Named};
+
+    for (interface, reason) in [
+        (Named("eth1".into()), "NoLocalEndpoint"),
+        (BySubnet, "NoLocalEndpoint"),
+        (Named("eht1".into()), "InterfaceNotFound"),
+        (CanReach(ip("203.0.113.1")), "InterfaceNotFound"),
+    ] {
+        let mut site = holding(&["10.0.0.1"]);
+        the_eip(&mut site).interface = interface.clone();
+        let service = std::sync::Arc::make_mut(site.services.values_mut().next().unwrap());
+        service.traffic_policy = ironlb_model::TrafficPolicy::Local;
+        // With a name, the interface needs no address.
+        let prefixes: &[&str] = if interface == BySubnet { &["10.0.0.201/24"] } else { &[] };
+        add_node(&mut site, "n1", "192.0.2.1", &[("eth1", prefixes)]);
+        add_node(&mut site, "n2", "192.0.2.2", &[]);
+
+        withhold(&mut site, "n2", "10.0.0.1", "InterfaceNotFound");
+
+        assert_eq!(announced(&site).unwrap().reason, reason, "{interface:?}");
+    }
+}
+
 /// Only one node reports this cause for each vip, although all nodes have it.
 #[test]
 fn missing_policy_is_the_cause_although_sessions_are_established() {
