@@ -66,21 +66,21 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
         "ironlb_addresses_announced",
         &["eip", "service_namespace", "reason"],
         "Number of announced addresses, by reason, such as `Layer2`, `Bgp` or `External`.",
-        |all, series| count_addresses(all, series, ConditionStatus::True),
+        |all, series| count_addresses(with_status(all, ConditionStatus::True), series),
     ),
     Metric::gauge(
         "ironlb_addresses_unannounced",
         &["eip", "service_namespace", "reason"],
         "Number of addresses that no node announces or that do not respond, by the reason in the `ironlb.io/Announced` \
          condition. With `bgp.enabled`, an address is counted if either protocol fails.",
-        |all, series| count_addresses(all, series, ConditionStatus::False),
+        |all, series| count_addresses(all.unannounced_addresses(), series),
     ),
     Metric::gauge(
         "ironlb_addresses_unknown",
         &["eip", "service_namespace", "reason"],
         "Number of addresses whose announcement state is unknown, by the reason in the `ironlb.io/Announced` \
          condition.",
-        |all, series| count_addresses(all, series, ConditionStatus::Unknown),
+        |all, series| count_addresses(with_status(all, ConditionStatus::Unknown), series),
     ),
     Metric::gauge(
         "ironlb_objects_with_problems",
@@ -177,13 +177,15 @@ fn add_per_family(all: &Overview, series: &mut Series<'_>, value: fn(&Capacity) 
     }
 }
 
-fn count_addresses(all: &Overview, series: &mut Series<'_>, status: ConditionStatus) {
+fn with_status(all: &Overview, status: ConditionStatus) -> impl Iterator<Item = &AddressState> {
+    all.distinct_addresses().filter(move |state| state.announced.0 == status)
+}
+
+fn count_addresses<'a>(addresses: impl Iterator<Item = &'a AddressState>, series: &mut Series<'_>) {
     let mut counts: BTreeMap<_, usize> = BTreeMap::new();
-    for state in all.distinct_addresses() {
-        let (announced, reason) = &state.announced;
-        if *announced == status {
-            *counts.entry((eip_of(state), &state.service.namespace, reason)).or_default() += 1;
-        }
+    for state in addresses {
+        let (_, reason) = &state.announced;
+        *counts.entry((eip_of(state), &state.service.namespace, reason)).or_default() += 1;
     }
 
     for ((eip, namespace, reason), count) in counts {

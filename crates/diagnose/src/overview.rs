@@ -86,6 +86,16 @@ impl Overview {
         self.addresses.chunk_by(|one, other| one.address == other.address).filter_map(<[_]>::first)
     }
 
+    /// Each unannounced address, once for each namespace and reason. A shared address can serve only some of its
+    /// Services, so the first one does not stand for the others.
+    pub fn unannounced_addresses(&self) -> impl Iterator<Item = &AddressState> {
+        let mut seen = BTreeSet::new();
+        self.addresses.iter().filter(move |&state| {
+            let (status, reason) = &state.announced;
+            *status == ConditionStatus::False && seen.insert((state.address, &state.service.namespace, reason))
+        })
+    }
+
     fn count_service(&mut self, service: &Service, verdict: &Verdict, announcers: &Announcers<'_>) {
         let are_all_written = verdict.vips.iter().all(|vip| is_written(vip, service));
         // The messages take time, and only a Service with an unwritten address needs more than its verdict.
@@ -274,6 +284,21 @@ mod tests {
         assert_eq!(all.eips[0].conflicts, 1);
         let states: Vec<&str> = all.speakers.iter().map(|(_, state)| state.category()).collect();
         assert_eq!(states, ["Ready", "NotReady", "Absent"]);
+    }
+
+    #[test]
+    fn shared_address_counts_once_as_unannounced_if_it_serves_only_its_first_service() {
+        let services = ["n/a", "n/b", "n/c"].map(|id| service(id).holds(&["10.0.0.1"]));
+        let mut site = snapshot(&[eip("a", "10.0.0.1")], &services);
+        add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &[("10.0.0.1", "NoLocalEndpoint", "m"); 2]);
+        let report = Arc::make_mut(site.speakers.get_mut(&NodeName::from("n1")).unwrap());
+        report.withheld[0].service = Some(ServiceId::new("n", "b"));
+        report.withheld[1].service = Some(ServiceId::new("n", "c"));
+
+        let all = of(&site);
+
+        let reasons: Vec<&str> = all.unannounced_addresses().map(|state| state.announced.1.as_str()).collect();
+        assert_eq!(reasons, ["NoLocalEndpoint"]);
     }
 
     #[test]
