@@ -38,31 +38,51 @@ pub(crate) fn is_heard(snapshot: &Snapshot, node: &NodeName) -> bool {
 
 /// Names the nodes of a Service's pods with their states, if all of them seem to be down.
 pub(crate) fn pods_on_failed_nodes(snapshot: &Snapshot, service: &ServiceId) -> Option<String> {
+    name_nodes_of_pods(snapshot, service, |node| failure_of(snapshot, node))
+}
+
+/// As [`pods_on_failed_nodes`], for a Service whose pods answer no connection.
+pub(crate) fn unreachable_pods_on_failed_nodes(snapshot: &Snapshot, service: &ServiceId) -> Option<String> {
+    name_nodes_of_pods(snapshot, service, |node| failure_of_unreachable(snapshot, node))
+}
+
+fn name_nodes_of_pods(
+    snapshot: &Snapshot,
+    service: &ServiceId,
+    failure: impl Fn(&NodeName) -> Option<&'static str>,
+) -> Option<String> {
     let endpoints = snapshot.endpoints.get(service)?.all();
     // An endpoint without a node is outside the cluster.
     let nodes: BTreeSet<&NodeName> = endpoints.iter().map(|endpoint| endpoint.node.as_ref()).collect::<Option<_>>()?;
 
     let mut states = Vec::new();
     for node in nodes {
-        states.push(format!("node {node} ({})", failure_of(snapshot, node)?));
+        states.push(format!("node {node} ({})", failure(node)?));
     }
     (!states.is_empty()).then(|| format!("all its pods are on {}", named(states.iter())))
 }
 
 /// Why a node seems to be down. A state that all speakers have says nothing about one node.
-pub(crate) fn failure_of(snapshot: &Snapshot, node: &NodeName) -> Option<&'static str> {
+///
+/// An expired report is no such sign. A dead node is NotReady soon after the expiry, but a node that has only lost
+/// its speaker stays Ready.
+fn failure_of(snapshot: &Snapshot, node: &NodeName) -> Option<&'static str> {
     if !snapshot.nodes.get(node)?.ready {
         return Some("NotReady");
     }
 
     let report = snapshot.speakers.get(node)?;
-    let mut current = snapshot.speakers.values().filter(|other| other.ready);
-    if !report.ready {
-        let is_silent = current.next().is_some() && !is_heard(snapshot, node);
-        return is_silent.then_some("still Ready, but its speaker no longer reports");
-    }
+    let current = snapshot.speakers.values().filter(|other| other.ready);
     let hellos_work = current.flat_map(|other| other.lans.values()).any(|lan| lan.heard_count > 0);
     (hellos_work && unheard_by(snapshot, report).is_some()).then_some("still Ready, but other nodes do not hear it")
+}
+
+/// As [`failure_of`], for a node that answers no connection. Then a silent speaker is a second sign.
+pub(crate) fn failure_of_unreachable(snapshot: &Snapshot, node: &NodeName) -> Option<&'static str> {
+    let is_silent = snapshot.speakers.get(node).is_some_and(|report| !report.ready)
+        && snapshot.speakers.values().any(|other| other.ready)
+        && !is_heard(snapshot, node);
+    failure_of(snapshot, node).or(is_silent.then_some("still Ready, but its speaker no longer reports"))
 }
 
 #[cfg(test)]
@@ -111,10 +131,21 @@ mod tests {
         assert_eq!(message(&site), "all its pods are on node n2 (still Ready, but other nodes do not hear it)");
 
         report_of(&mut site, "n2").ready = false;
-        assert_eq!(message(&site), "all its pods are on node n2 (still Ready, but its speaker no longer reports)");
-
         set_not_ready(&mut site, "n2");
         assert_eq!(message(&site), "all its pods are on node n2 (NotReady)");
+    }
+
+    #[test]
+    fn ready_node_that_has_lost_its_speaker_seems_down_only_if_its_pods_do_not_answer() {
+        let mut site = site_with_pods(&["n2"]);
+
+        report_of(&mut site, "n2").ready = false;
+
+        assert_eq!(pods_on_failed_nodes(&site, &web()), None);
+        assert_eq!(
+            unreachable_pods_on_failed_nodes(&site, &web()).unwrap(),
+            "all its pods are on node n2 (still Ready, but its speaker no longer reports)"
+        );
     }
 
     /// Without a subnet, a report lists each node that it hears, but only the first eight.
@@ -151,7 +182,7 @@ mod tests {
 
         report_of(&mut site, "n1").ready = false;
         report_of(&mut site, "n2").ready = false;
-        assert_eq!(pods_on_failed_nodes(&site, &web()), None, "no speaker runs");
+        assert_eq!(unreachable_pods_on_failed_nodes(&site, &web()), None, "no speaker runs");
     }
 
     #[test]

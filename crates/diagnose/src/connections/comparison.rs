@@ -11,7 +11,7 @@ use ironlb_model::{IpFamily, NodeName, Prefix, ServiceId, Snapshot, TrafficPolic
 
 use super::{Attempt, Outcome, Target, has_working_sibling, is_allowed_source};
 use crate::announcers::Announcers;
-use crate::failed_nodes::failure_of;
+use crate::failed_nodes::failure_of_unreachable;
 use crate::text::named;
 
 /// Measured: OpenSSH bans a source after 16 empty connections. With `Cluster`, that source is a node, so the ban hits
@@ -46,7 +46,7 @@ pub struct ComparedNode {
     pub announces: bool,
     /// True if the node has a ready pod of the Service. `None` if the endpoints are unknown.
     pub has_pod: Option<bool>,
-    /// Why the objects suggest that the node is down.
+    /// Why the objects suggest that the node is down, if it does not answer.
     failure: Option<&'static str>,
     /// One for each try.
     pub outcomes: Vec<Outcome>,
@@ -274,7 +274,7 @@ fn list_nodes(snapshot: &Snapshot, target: &Target, announcers: &Announcers<'_>)
                 node_port: SocketAddr::new(address, port),
                 announces,
                 has_pod: endpoints.map(|endpoints| endpoints.usable_on(&node.name, family)),
-                failure: failure_of(snapshot, &node.name),
+                failure: failure_of_unreachable(snapshot, &node.name),
                 outcomes: Vec::new(),
             });
         }

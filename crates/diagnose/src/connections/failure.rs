@@ -8,7 +8,7 @@ use super::{
     Attempt, Comparison, Outcome, has_working_sibling, is_allowed_source, is_on_link, other_default_interface,
     shared_subnet,
 };
-use crate::failed_nodes::pods_on_failed_nodes;
+use crate::failed_nodes::unreachable_pods_on_failed_nodes;
 
 const SECOND_NETWORK: &str = "docs/layer2.md#addresses-on-a-second-network";
 const RETURN_PATH: &str = "docs/return-path.md";
@@ -89,7 +89,7 @@ impl Failure<'_> {
         {
             return None;
         }
-        Some((Reason::PodsOnFailedNodes, pods_on_failed_nodes(self.snapshot, service)?))
+        Some((Reason::PodsOnFailedNodes, unreachable_pods_on_failed_nodes(self.snapshot, service)?))
     }
 
     fn explain_refused(&self) -> (Reason, String) {
