@@ -122,7 +122,11 @@ impl Comparison {
         let noun = if failing.len() == 1 { "node" } else { "nodes" };
         let nodes = format!("{noun} {}", named(failing.iter().map(|node| &node.name)));
         if self.has_failed_share() {
-            let suspects = if self.is_local { "each pod there" } else { "the pod network, and then each pod" };
+            let suspects = if self.is_local {
+                "each pod there, and that this machine is outside kube-proxy's clusterCIDR"
+            } else {
+                "the pod network, and then each pod"
+            };
             return Some(format!("a share of the connections through {nodes} fails, so check {suspects}"));
         }
         if self.has_affinity {

@@ -93,6 +93,16 @@ fn with_local_only_nodes_with_a_pod_are_compared() {
 }
 
 #[test]
+fn with_local_a_failed_share_suggests_a_pod_range_that_covers_the_client() {
+    let mut site = cluster(3, &["n1", "n2", "n3"]);
+    Arc::make_mut(site.services.get_mut(&service_a()).unwrap()).traffic_policy = TrafficPolicy::Local;
+
+    let found = findings_after(&site, &[attempt(ADDRESS, SILENT)], [SOME_FAIL; 3]);
+
+    assert!(found[0].message.contains("clusterCIDR"), "{found:?}");
+}
+
+#[test]
 fn advice_follows_from_the_results_of_the_nodes() {
     let site = cluster(3, &["n2"]);
     for (results, advice) in [
