@@ -4,7 +4,7 @@
 //! The command is an ordinary request for a free address. So a tenant can run it, and the Service keeps its old address
 //! if the request fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 use std::net::IpAddr;
 
@@ -42,6 +42,7 @@ impl<'a> Suggestions<'a> {
     fn make_advice(&mut self, service: &'a Service, vips: &[Vip]) -> Option<String> {
         let Allocation { pools, overlay, .. } = self.allocation;
         let mut replacements = BTreeMap::new();
+        let mut offering = BTreeSet::new();
         let mut exhausted_family = None;
         for vip in vips.iter().filter(|vip| !vip.is_new) {
             let eip = pools.eip_of(vip.address, &service.id);
@@ -49,7 +50,8 @@ impl<'a> Suggestions<'a> {
                 continue;
             }
             let family = IpFamily::of(vip.address);
-            if let Some(new) = self.suggest(service, vip.address, eip) {
+            if let Some((new, new_eip)) = self.suggest(service, vip.address, eip) {
+                offering.insert(pools.eip(new_eip).name.as_str());
                 replacements.insert(family, new.to_string());
             } else {
                 exhausted_family = Some(family);
@@ -57,15 +59,18 @@ impl<'a> Suggestions<'a> {
         }
 
         if !replacements.is_empty() {
-            return Some(format!("to get a new address, run `{}`", request_command(service, replacements)));
+            // The user must see the Eip, because it may be public although the old one was private.
+            let eips = Vec::from_iter(offering).join(" and ");
+            let command = request_command(service, replacements);
+            return Some(format!("to get a new address from Eip {eips}, run `{command}`"));
         }
         let family = exhausted_family?;
         let command = request_command(service, [(family, "ADDRESS".to_owned())].into());
         Some(format!("to get a new address, add a free one to an Eip that this Service can use, and run `{command}`"))
     }
 
-    /// An address that the Service would get by a request, if possible from its present Eip.
-    fn suggest(&mut self, service: &'a Service, old: IpAddr, present: Option<EipIndex>) -> Option<IpAddr> {
+    /// An address that the Service would get by a request, and its Eip: if possible the present one.
+    fn suggest(&mut self, service: &'a Service, old: IpAddr, present: Option<EipIndex>) -> Option<(IpAddr, EipIndex)> {
         let need = Need::instead_of(old);
         let offered = self.allocation.precedence.candidates(service, need.family).unwrap_or_default();
 
@@ -77,10 +82,11 @@ impl<'a> Suggestions<'a> {
         }
         candidates.retain(|address| !self.allocation.overlay.conflicts.contains_key(address));
 
-        let new = candidates.into_iter().find(|new| self.allocation.allocate_address(service, &need, *new).is_ok())?;
+        let (new, eip) =
+            candidates.into_iter().find_map(|new| self.allocation.allocate_address(service, &need, new).ok())?;
         self.allocation.taken.block(new);
         self.by_old_address.insert(old, new);
-        Some(new)
+        Some((new, eip))
     }
 
     /// New Services get the lowest address. So the highest one stays free, and the condition rarely changes.
