@@ -66,6 +66,7 @@ fn redact_content(content: Content, passwords: &[String]) -> String {
         Content::Json(value) => redact_json(value, passwords),
         Content::Objects(mut objects) => {
             objects.iter_mut().for_each(clear_secret_fields);
+            objects.iter_mut().for_each(clear_images);
             redact_json(objects.into(), passwords)
         }
         Content::Policy(text) => match ironlb_translate::policy("", &text).0 {
@@ -162,6 +163,13 @@ fn clear_secret_fields(value: &mut Value) {
             }
             _ => clear_secret_fields(field),
         }
+    }
+}
+
+/// The images of a Node show all software of the cluster, and no check needs them.
+fn clear_images(object: &mut Value) {
+    if let Some(images) = object.pointer_mut("/status/images") {
+        *images = REMOVED.into();
     }
 }
 
@@ -274,6 +282,15 @@ mod tests {
         ] {
             assert!(all.contains(kept), "{kept} is missing in {all}");
         }
+    }
+
+    #[test]
+    fn images_of_a_node_are_removed() {
+        let node = json!({"status": {"images": [{"names": ["registry.example/payroll:1"]}]}});
+
+        let files = redact(vec![(String::new(), Content::Objects(vec![node]))]);
+
+        assert!(!files[0].1.contains("payroll"), "{files:?}");
     }
 
     #[test]
