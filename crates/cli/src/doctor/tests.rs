@@ -730,6 +730,16 @@ fn cause_is_printed_before_its_effects() {
     }
 }
 
+#[test]
+fn missing_controller_points_to_the_image_of_the_hook() {
+    let mut facts = facts(&json!({}));
+
+    facts.installation.controller = None;
+
+    let text = examine(&facts).text().to_string();
+    assert!(text.contains("Job ironlb-crds and its image"), "{text}");
+}
+
 /// A cycle in `Reason::causes` would overflow the stack.
 #[test]
 fn all_reasons_can_be_ordered() {

@@ -89,7 +89,8 @@ fn check_controller(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             found.add(
                 Reason::ControllerNotReady,
                 "Deployment ironlb-controller",
-                "it does not exist; install the chart",
+                "it does not exist; install the chart, or if `helm install` has failed, check the pod of Job \
+                 ironlb-crds and its image",
             );
         }
         return;
