@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ironlb_ipam::{OtherService, Overlay, ServiceVerdict, Verdict, Vip, plan, reported_conflicts};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
-use ironlb_model::{Condition, ConditionStatus, IpFamily, Missing, Part, Reason, Service, Snapshot};
+use ironlb_model::{Condition, ConditionStatus, IpFamily, Missing, Part, Reason, SelectionRule, Service, Snapshot};
 
 use crate::announcers::Announcers;
 use crate::condition::condition;
@@ -81,7 +81,7 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
     let announcers = Announcers::new(snapshot);
     let mut states = Vec::new();
     for ServiceVerdict { service, verdict } in plan(snapshot, &visible_overlay(snapshot)).services {
-        if verdict.ours.is_err() {
+        if verdict.ours.is_err() || is_only_assumed_ours(&service, snapshot, missing) {
             continue;
         }
         let shown = |kind| service.condition(kind).cloned();
@@ -94,6 +94,14 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
         states.push(ServiceState { service, assigned, announced, unwritten });
     }
     states
+}
+
+/// True if only the default of `serviceSelection` selects the Service, and the controller's real value is `missing`.
+pub(crate) fn is_only_assumed_ours(service: &Service, snapshot: &Snapshot, missing: &[Missing]) -> bool {
+    let (rule, _) = snapshot.settings.judge(service);
+    rule == SelectionRule::Selection
+        && service.condition(ADDRESS_ASSIGNED).is_none()
+        && missing.iter().any(|missing| missing.part == Part::Controller)
 }
 
 /// As [`service_conditions`], but an address counts only if the status of the Service has it.

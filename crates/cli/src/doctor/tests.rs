@@ -731,6 +731,39 @@ fn cause_is_printed_before_its_effects() {
 }
 
 #[test]
+fn without_the_settings_only_a_service_that_shows_ironlb_is_judged() {
+    let plain = json!({"metadata": {"annotations": null}, "status": null});
+    let refused = json!({"metadata": {"annotations": null},
+                         "status": {"loadBalancer": null, "conditions": [assigned("False", "NoMatchingEip")]}});
+    for (web, want) in [
+        (plain, "Unknown Forbidden"),
+        (json!({"status": null}), "Error StatusNotWritten, Unknown Forbidden"),
+        (refused, "Error StatusNotWritten, Unknown Forbidden"),
+    ] {
+        let mut facts = facts(&json!({"Service web": web}));
+
+        facts.installation.controller = None;
+        facts.installation.missing.push(missing(Part::Controller));
+
+        assert_eq!(names(&facts), want, "{web}");
+    }
+}
+
+#[test]
+fn without_the_settings_another_load_balancer_is_no_error() {
+    let mut facts = facts(&json!({"Service web": {"metadata": {"annotations": null}, "status": {"conditions": null}},
+                                  "Service far": null}));
+    let object = "DaemonSet kube-system/kube-vip".to_owned();
+    let other = OtherLoadBalancer { product: Product::KubeVip, object, serves_classless: true };
+    facts.snapshot.other_load_balancers.push(other);
+
+    facts.installation.controller = None;
+    facts.installation.missing.push(missing(Part::Controller));
+
+    assert_eq!(examine(&facts).problems(), ["Forbidden"]);
+}
+
+#[test]
 fn missing_controller_points_to_the_image_of_the_hook() {
     let mut facts = facts(&json!({}));
 

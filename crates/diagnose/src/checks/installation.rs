@@ -4,6 +4,7 @@ use ironlb_model::{Controller, NamespaceName, Node, ObjectRef, Part, Reason, Ser
 
 use super::nodes::is_shutting_down;
 use crate::finding::{Findings, Installation};
+use crate::service::is_only_assumed_ours;
 
 /// The label with which a namespace chooses its Pod Security Standard.
 const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
@@ -17,7 +18,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     check_clock_of_leader(ironlb, found);
     check_speaker_set(snapshot, ironlb, found);
     check_pods(snapshot, ironlb, found);
-    check_other_load_balancers(snapshot, found);
+    check_other_load_balancers(snapshot, ironlb, found);
     add_issues(snapshot, found);
 }
 
@@ -165,13 +166,15 @@ fn check_speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Fin
     found.add(Reason::PodNotReady, object, message);
 }
 
-fn check_other_load_balancers(snapshot: &Snapshot, found: &mut Findings) {
+fn check_other_load_balancers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for object in &snapshot.late_openelb {
         found.add(Reason::OpenElbRunning, object, "");
     }
 
     let mut ours = snapshot.services.values().filter(|service| snapshot.settings.serves(service));
-    let is_shared = ours.any(|service| snapshot.also_served_by(service).is_some());
+    let is_shared = ours.any(|service| {
+        snapshot.also_served_by(service).is_some() && !is_only_assumed_ours(service, snapshot, &ironlb.missing)
+    });
     if !is_shared && snapshot.settings.service_selection == ServiceSelection::Annotated {
         // The administrator has left the Services without a class to the other load balancer, as in a pilot.
         return;
