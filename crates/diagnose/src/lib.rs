@@ -48,7 +48,7 @@ pub use explain::{Explanation, VipReport, explain};
 pub use failed_nodes::unheard_by;
 pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails};
 pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
-pub use service::{ServiceState, incomplete_source_ranges, service_conditions, service_states};
+pub use service::{ServiceState, incomplete_source_ranges, private_class_advice, service_conditions, service_states};
 pub use text::{MAX_NAMED, counted, escaped, named, needs_escape};
 
 #[cfg(test)]

@@ -60,6 +60,13 @@ pub fn incomplete_source_ranges(service: &Service) -> Option<String> {
     ))
 }
 
+/// The advice for a Service whose class ironlb must not take, because it would publish a private Service on the LAN.
+#[must_use]
+pub fn private_class_advice(service: &Service) -> Option<&'static str> {
+    let is_tailscale = service.load_balancer_class.as_deref() == Some("tailscale");
+    is_tailscale.then_some("its class is for the Tailscale operator, so check that operator's logs")
+}
+
 /// The state of a Service now. Unlike its conditions, it is also true while the controller does not write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceState {

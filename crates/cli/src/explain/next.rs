@@ -1,7 +1,7 @@
 //! What the user can do next.
 
 use ironlb_api::names::annotation;
-use ironlb_diagnose::MAX_NAMED;
+use ironlb_diagnose::{MAX_NAMED, private_class_advice};
 use ironlb_ipam::NotOurs;
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{ConditionStatus, Reason};
@@ -55,11 +55,14 @@ fn opt_in_advice(why: NotOurs, page: &Page<'_>) -> Option<String> {
     Some(match why {
         NotOurs::Deleting => return None,
         NotOurs::NotLoadBalancer => "set spec.type to LoadBalancer so that the Service gets an address".to_owned(),
-        NotOurs::OtherClass => format!(
-            "to let ironlb serve it, add its class to the chart value loadBalancerClass, \
-             or recreate it with the class {}",
-            page.running.settings.first_class()
-        ),
+        NotOurs::OtherClass => match private_class_advice(service) {
+            Some(advice) => advice.to_owned(),
+            None => format!(
+                "to let ironlb serve it, add its class to the chart value loadBalancerClass, \
+                 or recreate it with the class {}",
+                page.running.settings.first_class()
+            ),
+        },
         NotOurs::OtherAnnotation => format!("to let ironlb serve it: {annotate}"),
         NotOurs::NotAnnotated => {
             format!(

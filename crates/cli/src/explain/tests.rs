@@ -147,6 +147,14 @@ fn served_and_announced() {
 }
 
 #[test]
+fn class_of_tailscale_is_not_offered_to_ironlb() {
+    let page = page(&objects(&[web("", ", loadBalancerClass: tailscale", "")]));
+
+    assert!(page.contains("Tailscale operator"), "{page}");
+    assert!(!page.contains("to let ironlb serve it"), "{page}");
+}
+
+#[test]
 fn held_and_not_announced() {
     let why = "{vip: 10.0.0.1, reason: NoEndpoints, message: no endpoint of Service shop/web can take a connection; check that its pods \
                are ready}";

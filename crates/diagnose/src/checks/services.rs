@@ -10,7 +10,7 @@ use ironlb_model::{ConditionStatus, ObjectRef, Part, Pools, Reason, Service, Sev
 
 use crate::failed_nodes::pods_on_failed_nodes;
 use crate::finding::{Findings, Installation};
-use crate::service::{ServiceState, incomplete_source_ranges, service_states};
+use crate::service::{ServiceState, incomplete_source_ranges, private_class_advice, service_states};
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
@@ -138,9 +138,8 @@ fn symptom(service: &Service, pools: &Pools<'_>, reachable: &BTreeSet<IpAddr>) -
 }
 
 fn how_to_select(service: &Service, why: NotOurs) -> String {
-    if service.load_balancer_class.as_deref() == Some("tailscale") {
-        // With this class, ironlb would publish a private Service on the LAN.
-        return "its class is for the Tailscale operator, so check that operator's logs".to_owned();
+    if let Some(advice) = private_class_advice(service) {
+        return advice.to_owned();
     }
     if let Some(class) = &service.load_balancer_class {
         // The class is immutable, and often a controller sets it.
