@@ -18,7 +18,7 @@ use crate::announcers::Announcers;
 use crate::failed_nodes::pods_on_failed_nodes;
 use crate::maintenance::{bgp_advice, layer2_advice};
 use crate::obstacle::{Obstacle, preferred_nodes};
-use crate::service::{current_conditions, visible_overlay};
+use crate::service::{visible_conditions, visible_overlay};
 
 /// The decision on one Service, and the facts behind it.
 ///
@@ -82,7 +82,7 @@ pub fn explain(snapshot: &Snapshot, id: &ServiceId) -> Option<Explanation> {
     let mut conditions = Vec::new();
     // While OpenELB runs, ironlb only observes.
     if is_ours && snapshot.openelb.is_empty() {
-        let (assigned, announced) = current_conditions(&service, &verdict, &announcers);
+        let (assigned, announced) = visible_conditions(&service, &verdict, &announcers);
         conditions.push(assigned);
         conditions.extend(announced);
     }

@@ -93,7 +93,7 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
         }
         let shown = |kind| service.condition(kind).cloned();
         let (assigned, announced) = if is_complete {
-            current_conditions(&service, &verdict, &announcers)
+            visible_conditions(&service, &verdict, &announcers)
         } else {
             (shown(ADDRESS_ASSIGNED).unwrap_or_else(not_written), shown(ANNOUNCED))
         };
@@ -121,6 +121,20 @@ pub(crate) fn current_conditions(
         return service_conditions(service, verdict, announcers);
     }
     (not_written(), None)
+}
+
+/// As [`current_conditions`], for a caller without the leader's memory. Only the leader knows that a free address has
+/// just left a node, so its `NoFreeAddress` overrides an address that the caller finds.
+pub(crate) fn visible_conditions(
+    service: &Service,
+    verdict: &Verdict,
+    announcers: &Announcers<'_>,
+) -> (Condition, Option<Condition>) {
+    let finds_address = verdict.vips.iter().any(|vip| vip.is_new);
+    match service.condition(ADDRESS_ASSIGNED) {
+        Some(shown) if finds_address && shown.reason == Reason::NoFreeAddress => (shown.clone(), None),
+        _ => current_conditions(service, verdict, announcers),
+    }
 }
 
 fn not_written() -> Condition {

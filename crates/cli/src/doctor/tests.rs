@@ -773,6 +773,16 @@ fn missing_controller_points_to_the_image_of_the_hook() {
     assert!(text.contains("Job ironlb-crds and its image"), "{text}");
 }
 
+#[test]
+fn service_that_the_leader_finds_no_free_address_for_shows_that_unless_a_write_was_refused() {
+    let status = json!({"loadBalancer": null, "conditions": [assigned("False", "NoFreeAddress")]});
+    let mut facts = facts(&json!({"Service web": {"status": status}}));
+    assert_eq!(names(&facts), "Error NoFreeAddress");
+
+    facts.installation.refusals.insert(ObjectRef::Service(ServiceId::new("shop", "web")), "denied".to_owned());
+    assert_eq!(names(&facts), "Error StatusNotWritten");
+}
+
 /// A cycle in `Reason::causes` would overflow the stack.
 #[test]
 fn all_reasons_can_be_ordered() {

@@ -94,13 +94,14 @@ fn controller_advice(page: &Page<'_>) -> Option<String> {
             "no replica of Deployment {deployment} is ready, so no addresses are allocated: see its pods and their logs"
         ));
     }
-    if page.is_decided() && page.explanation.verdict.vips.iter().any(|vip| vip.is_new) {
-        return Some(format!(
-            "wait a moment: the address is being written; \
-             if this persists, check the Events of the Service and the logs of Deployment {deployment}"
-        ));
+    if !page.is_decided() || page.explanation.verdict.vips.iter().all(|vip| !vip.is_new) {
+        return None;
     }
-    None
+    let check = format!("check the Events of the Service and the logs of Deployment {deployment}");
+    Some(match page.explanation.conditions.iter().find(|condition| condition.reason == Reason::NoFreeAddress) {
+        Some(full) => format!("{}: {}; if this persists for five minutes, {check}", full.reason, full.message),
+        None => format!("wait a moment: the address is being written; if this persists, {check}"),
+    })
 }
 
 fn failed_nodes(page: &Page<'_>) -> Option<String> {

@@ -155,6 +155,17 @@ fn class_of_tailscale_is_not_offered_to_ironlb() {
 }
 
 #[test]
+fn service_that_the_leader_finds_no_free_address_for_shows_its_condition() {
+    let status = "conditions: [{type: ironlb.io/AddressAssigned, status: 'False', reason: NoFreeAddress, \
+                  message: from the leader, lastTransitionTime: '2026-01-02T03:04:05Z'}]";
+
+    let page = page(&objects(&[web("", "", status), default_eip("pool", "10.0.0.1")]));
+
+    assert!(page.contains("NoFreeAddress: from the leader"), "{page}");
+    assert!(!page.contains("written"), "{page}");
+}
+
+#[test]
 fn held_and_not_announced() {
     let why = "{vip: 10.0.0.1, reason: NoEndpoints, message: no endpoint of Service shop/web can take a connection; check that its pods \
                are ready}";

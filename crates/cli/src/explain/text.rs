@@ -90,7 +90,7 @@ fn addresses(page: &Page<'_>) -> Vec<String> {
 fn vip(report: &VipReport) -> String {
     let vip = &report.vip;
     let eip = vip.eip.as_ref().map_or("which is not in any Eip".to_owned(), |eip| format!("from Eip {eip}"));
-    let mut text = format!("{}, {eip}, {}", vip.address, if vip.is_new { "not yet written" } else { "assigned" });
+    let mut text = format!("{}, {eip}, {}", vip.address, if vip.is_new { "not yet assigned" } else { "assigned" });
     if let Some(first) = &vip.shared_with {
         text.push_str(&format!(", shared with Service {first}, which had it first"));
     } else if !report.others.is_empty() {

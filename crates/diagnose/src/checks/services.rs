@@ -74,9 +74,10 @@ fn check_nodes_of_pods(state: &ServiceState, snapshot: &Snapshot, found: &mut Fi
 
 fn add_conditions(state: &ServiceState, ironlb: &Installation, found: &mut Findings) {
     let object = ObjectRef::Service(state.service.id.clone());
-    if state.assigned.reason == Reason::StatusNotWritten
-        && let Some(refusal) = ironlb.refusals.get(&object)
-    {
+    // After a refused write, the Service can still show an old `NoFreeAddress`.
+    let awaits_write = state.assigned.reason == Reason::StatusNotWritten
+        || (state.assigned.reason == Reason::NoFreeAddress && !state.unwritten.is_empty());
+    if awaits_write && let Some(refusal) = ironlb.refusals.get(&object) {
         let message = format!("{refusal}; meanwhile no other Service gets {}", named(state.unwritten.iter()));
         found.add(Reason::StatusNotWritten, &object, if state.unwritten.is_empty() { refusal } else { &message });
     } else {
