@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_diagnose::named;
-use ironlb_model::{Eip, IpFamily, Neighbor, Pools, Severity, Snapshot};
+use ironlb_model::well_known::label::RACK;
+use ironlb_model::{Eip, IpFamily, Neighbor, Node, NodeName, Pools, Severity, Snapshot};
 
 use super::{Record, converted_objects};
 use crate::convert::Converted;
@@ -20,6 +21,12 @@ pub fn applied_objects(
     converted: &Converted,
     must_be_applied: bool,
 ) -> Vec<(Severity, String)> {
+    let outage = if must_be_applied { Severity::Error } else { Severity::Warning };
+    // If MetalLB selects Services, the user must split the pool, and one part can lose Layer 2 on purpose.
+    let selects_services =
+        converted.notes.iter().any(|note| note.widens_exposure && note.text.contains("serviceSelectors"));
+    let loss_of_layer2 = if selects_services { Severity::Warning } else { outage };
+
     let converted = Snapshot { nodes: applied.nodes.clone(), ..converted_objects(converted) };
     let (converted_pools, applied_pools) = (Pools::new(&converted), Pools::new(applied));
 
@@ -32,7 +39,6 @@ pub fn applied_objects(
         }
     }
 
-    let outage = if must_be_applied { Severity::Error } else { Severity::Warning };
     let mut without_eip = BTreeSet::new();
     let mut lines = Vec::new();
     for ((applied_eip, converted_eip, family), addresses) in groups {
@@ -40,8 +46,15 @@ pub fn applied_objects(
             without_eip.extend(addresses);
             continue;
         };
-        let expected = routers(&converted, converted_pools.eip(converted_eip), family);
-        lines.extend(compare_routers(eip, &addresses, &expected, &routers(applied, eip, family), outage));
+        let expected = Reach::new(&converted, converted_pools.eip(converted_eip), family);
+        let found = Reach::new(applied, eip, family);
+
+        if !expected.layer2_nodes.is_empty() && found.layer2_nodes.is_empty() {
+            lines.push((loss_of_layer2, no_answer(eip, &addresses)));
+        }
+        lines.extend(compare_routers(eip, &addresses, &expected.routers, &found.routers, outage));
+        lines.extend(compare_nodes(eip, &addresses, "in Layer 2", &expected.layer2_nodes, &found.layer2_nodes));
+        lines.extend(compare_nodes(eip, &addresses, "by BGP", &expected.bgp_nodes, &found.bgp_nodes));
     }
 
     if !without_eip.is_empty() {
@@ -76,24 +89,81 @@ fn compare_routers(
     Some((Severity::Warning, format!("Eip {}: MetalLB's routers without a route to {addresses}: {lost}", eip.name)))
 }
 
-/// The routers to which these objects let at least one node send the Eip's routes of this family.
-fn routers<'a>(objects: &'a Snapshot, eip: &Eip, family: IpFamily) -> BTreeSet<&'a Neighbor> {
+/// The line for addresses of the applied `eip` that fewer nodes announce with this protocol. It only warns, because
+/// the guide tells some users to limit the nodes, and the command does not read where the pods run.
+fn compare_nodes(
+    eip: &Eip,
+    addresses: &BTreeSet<IpAddr>,
+    protocol: &str,
+    expected: &BTreeSet<&NodeName>,
+    found: &BTreeSet<&NodeName>,
+) -> Option<(Severity, String)> {
+    // The loss of all nodes has its own line.
+    if found.is_empty() || expected.is_subset(found) {
+        return None;
+    }
+    let text = format!(
+        "Eip {}: fewer nodes announce {} {protocol} than with the converted objects. A Service with \
+         externalTrafficPolicy: Local can be unreachable while its pods are only on these nodes: {}",
+        eip.name,
+        named(addresses.iter()),
+        named(expected.difference(found))
+    );
+    Some((Severity::Warning, text))
+}
+
+/// The line for addresses of the applied `eip` that have lost Layer 2.
+fn no_answer(eip: &Eip, addresses: &BTreeSet<IpAddr>) -> String {
+    format!(
+        "Eip {}: no node answers for {} in Layer 2, unlike with the converted objects: check the Eip's protocol and \
+         nodeSelector",
+        eip.name,
+        named(addresses.iter())
+    )
+}
+
+/// Where some objects announce the addresses of one Eip and family.
+#[derive(Default)]
+struct Reach<'a> {
+    layer2_nodes: BTreeSet<&'a NodeName>,
+    /// The nodes that send the routes to at least one of the `routers`.
+    bgp_nodes: BTreeSet<&'a NodeName>,
+    routers: BTreeSet<&'a Neighbor>,
+}
+
+impl<'a> Reach<'a> {
+    fn new(objects: &'a Snapshot, eip: &Eip, family: IpFamily) -> Self {
+        let mut reach = Self::default();
+        for node in objects.nodes.values().filter(|node| eip.selects(node)) {
+            if eip.in_layer2() {
+                reach.layer2_nodes.insert(&node.name);
+            }
+            for router in routers(objects, node, eip, family) {
+                reach.bgp_nodes.insert(&node.name);
+                reach.routers.insert(router);
+            }
+        }
+        reach
+    }
+}
+
+/// The routers to which these objects let the node send the Eip's routes of this family.
+fn routers<'a>(objects: &'a Snapshot, node: &Node, eip: &Eip, family: IpFamily) -> BTreeSet<&'a Neighbor> {
     let mut routers = BTreeSet::new();
     let Some(conf) = objects.bgp_confs.values().find_map(|conf| conf.local_config.as_ref()) else { return routers };
-    let has_as_number = conf.asn.is_some() || conf.as_per_rack.is_some();
+    let as_of_rack = node.labels.get(RACK).and_then(|rack| conf.as_per_rack.as_ref()?.get(rack));
+    let has_as_number = conf.asn.is_some() || as_of_rack.is_some();
     if !eip.in_bgp() || !has_as_number || !conf.families.contains(&family) {
         return routers;
     }
 
-    for node in objects.nodes.values().filter(|node| eip.selects(node)) {
-        let mut neighbors = BTreeSet::new();
-        for (name, peer) in &objects.bgp_peers {
-            let Some(peering) = peer.peering.as_ref().filter(|peering| peering.selects(node)) else { continue };
-            // Of several BgpPeers with one neighbor, a node uses only the one whose name sorts first.
-            let is_used = neighbors.insert(&peering.neighbor) && !peering.admin_down;
-            if is_used && peering.families.contains_key(&family) && eip.routes.allows(name) {
-                routers.insert(&peering.neighbor);
-            }
+    let mut neighbors = BTreeSet::new();
+    for (name, peer) in &objects.bgp_peers {
+        let Some(peering) = peer.peering.as_ref().filter(|peering| peering.selects(node)) else { continue };
+        // Of several BgpPeers with one neighbor, a node uses only the one whose name sorts first.
+        let is_used = neighbors.insert(&peering.neighbor) && !peering.admin_down;
+        if is_used && peering.families.contains_key(&family) && eip.routes.allows(name) {
+            routers.insert(&peering.neighbor);
         }
     }
     routers

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use clap::Parser;
 use ironlb_k8s::read_once::Details;
+use ironlb_model::well_known::label::RACK;
 use ironlb_model::{Controller, Missing, ServiceSelection};
 use ironlb_translate as translate;
 use serde_json::json;
@@ -41,12 +42,22 @@ fn metallb_with_controller(uri: &http::Uri) -> Option<Value> {
     Some(json!([{"metadata": {"name": "controller", "labels": {"app": "metallb"}}, "spec": {"replicas": 1}}]))
 }
 
+fn metallb_that_selects_services(uri: &http::Uri) -> Option<Value> {
+    let mut list = metallb(uri)?;
+    if uri.path().ends_with("l2advertisements") {
+        list[0]["spec"]["serviceSelectors"] = json!([{"matchLabels": {"is": "public"}}]);
+    }
+    Some(list)
+}
+
 /// A cluster with the nodes `a` and `b`. The default is step 3, with one Service whose address uses BGP.
 struct Site<'a> {
     /// `None` before ironlb is installed. Otherwise, the arguments of its controller.
     arguments: Option<&'a [&'a str]>,
     selection: ServiceSelection,
     has_metallb_controller: bool,
+    /// MetalLB's objects while its controller is stopped.
+    metallb: fn(&http::Uri) -> Option<Value>,
     /// Each address has a Service.
     addresses: &'a [&'a str],
     /// Lines of the form `KIND NAME SPEC`.
@@ -60,6 +71,7 @@ impl Default for Site<'_> {
             arguments: Some(&[]),
             selection: ServiceSelection::All,
             has_metallb_controller: false,
+            metallb,
             addresses: &["198.51.100.7"],
             applied: &[POOL, CONF, PEER],
             forbidden: &[],
@@ -82,7 +94,7 @@ impl Site<'_> {
         let mut snapshot = Snapshot::default();
         snapshot.settings.service_selection = self.selection;
         for name in ["a", "b"] {
-            let node = json!({"metadata": {"name": name, "labels": {"is": name}}});
+            let node = json!({"metadata": {"name": name, "labels": {"is": name, RACK: name}}});
             snapshot.nodes.insert(name.into(), read(node, translate::node));
         }
         for (number, address) in self.addresses.iter().enumerate() {
@@ -129,9 +141,10 @@ impl Site<'_> {
             args: Args,
         }
         let directory = tempfile::tempdir()?;
-        let mut args = Line::parse_from(["metallb", "--check"]).args;
+        let mut args = Line::parse_from(["metallb", "--check", "--accept-wider-exposure"]).args;
         args.output_dir = directory.path().to_owned();
-        let client = client_that_lists(if self.has_metallb_controller { metallb_with_controller } else { metallb });
+        let client =
+            client_that_lists(if self.has_metallb_controller { metallb_with_controller } else { self.metallb });
         let speakers = [json!({
             "kind": "DaemonSet",
             "metadata": {"name": "speaker", "namespace": "metallb-system", "labels": {"app": "metallb"}},
@@ -169,6 +182,7 @@ async fn objects_that_give_an_address_no_peer_fail_step_3_and_warn_before() {
         ("Eip without BGP", &[&pool_with("bgp: {enabled: false}"), CONF, PEER]),
         ("no BgpConf", &[POOL, PEER]),
         ("BgpConf without an AS number", &[POOL, "BgpConf default {}", PEER]),
+        ("AS number only for another rack", &[POOL, "BgpConf default {asPerRack: {c: 1}}", PEER]),
         ("BgpConf of another family", &[POOL, "BgpConf default {as: 1, families: [1]}", PEER]),
     ];
 
@@ -234,13 +248,13 @@ async fn installation_that_serves_no_service_of_metallb_fails_after_step_2() {
 #[tokio::test]
 async fn edits_that_keep_a_peer_pass_step_3_without_a_warning() {
     let both = peer_with("afiSafis: [{config: {family: {afi: AFI_IP}}}, {config: {family: {afi: AFI_IP6}}}]");
-    let on_a = peer_with("nodeSelector: {matchLabels: {is: a}}");
+    let racks = "BgpConf default {asPerRack: {a: 1, b: 3}}";
     let renamed = PEER.replace("BgpPeer r", "BgpPeer s");
     let halves = ["Eip low {address: 198.51.100.0/25}", "Eip high {address: 198.51.100.128/25}", CONF, &renamed];
     let table = [
         ("no edit", Site::default()),
         ("both families", Site { applied: &[POOL, CONF, &both], addresses: &["fd00::7"], ..Site::default() }),
-        ("fewer nodes", Site { applied: &[POOL, CONF, &on_a], ..Site::default() }),
+        ("an AS number for each rack", Site { applied: &[POOL, racks, PEER], ..Site::default() }),
         ("other names", Site { applied: &halves, addresses: &["198.51.100.7", "198.51.100.207"], ..Site::default() }),
         ("only Layer 2", Site { applied: &[LAYER2_POOL], addresses: &["192.0.2.7"], ..Site::default() }),
     ];
@@ -251,6 +265,53 @@ async fn edits_that_keep_a_peer_pass_step_3_without_a_warning() {
         assert!(outcome.passes, "{row}: {outcome:?}");
         assert!(!outcome.text.contains("Applied objects"), "{row}: {outcome:?}");
     }
+}
+
+#[tokio::test]
+async fn lost_node_warns_about_local_services() {
+    let on_a = "nodeSelector: {matchLabels: {is: a}}";
+    let limited = |eip: &str| eip.replace("protocol", &format!("{on_a}, protocol"));
+    let table: &[(&str, &[&str])] = &[
+        ("198.51.100.7", &[POOL, CONF, &peer_with(on_a)]),
+        ("198.51.100.7", &[&limited(POOL), CONF, PEER]),
+        ("198.51.100.7", &[POOL, "BgpConf default {asPerRack: {a: 1}}", PEER]),
+        ("192.0.2.7", &[&limited(LAYER2_POOL)]),
+    ];
+
+    for (address, applied) in table {
+        let outcome = Site { applied, addresses: &[*address], ..Site::default() }.check().await.unwrap();
+
+        let text = outcome.text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(outcome.passes, "{applied:?}: {outcome:?}");
+        assert!(text.contains("externalTrafficPolicy: Local"), "{applied:?}: {outcome:?}");
+        assert!(text.contains("only on these nodes: b"), "{applied:?}: {outcome:?}");
+    }
+}
+
+#[tokio::test]
+async fn layer2_address_that_no_node_answers_for_fails_step_3_and_warns_before() {
+    for field in ["", "protocol: layer2, nodeSelector: {matchLabels: {is: typo}}, "] {
+        let eip = LAYER2_POOL.replace("protocol: layer2, ", field);
+        let site = Site { applied: &[&eip, CONF, PEER], addresses: &["192.0.2.7"], ..Site::default() };
+
+        let step_3 = site.check().await.unwrap();
+        let earlier = Site { has_metallb_controller: true, ..site }.check().await.unwrap();
+
+        assert!(!step_3.passes, "{eip}: {step_3:?}");
+        assert!(step_3.text.contains("no node answers for 192.0.2.7"), "{eip}: {step_3:?}");
+        assert!(earlier.passes, "{eip}: {earlier:?}");
+    }
+}
+
+#[tokio::test]
+async fn loss_of_layer2_only_warns_if_metallb_selects_services() {
+    let applied = &["Eip private {address: 192.0.2.0/25, bgp: {enabled: false}}"];
+    let site = Site { metallb: metallb_that_selects_services, applied, addresses: &["192.0.2.7"], ..Site::default() };
+
+    let outcome = site.check().await.unwrap();
+
+    assert!(outcome.passes, "{outcome:?}");
+    assert!(outcome.text.contains("no node answers for 192.0.2.7"), "{outcome:?}");
 }
 
 #[tokio::test]
