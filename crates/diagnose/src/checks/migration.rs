@@ -28,15 +28,22 @@ fn is_caused_by_old_speakers(finding: &ObjectFinding) -> bool {
 }
 
 /// The warning about a speaker pod of the former load balancer. It advises `deletion` only after a complete hand-over.
-fn old_pod(snapshot: &Snapshot, ironlb: &Installation, reason: Reason, pod: &str, deletion: &str) -> ObjectFinding {
+fn old_pod(
+    snapshot: &Snapshot,
+    ironlb: &Installation,
+    unexpected: &[ObjectFinding],
+    reason: Reason,
+    pod: &str,
+    deletion: &str,
+) -> ObjectFinding {
     let object = format!("Pod {pod}");
-    match why_not_taken_over(snapshot, ironlb) {
+    match why_not_taken_over(snapshot, ironlb, unexpected) {
         Some(cause) => warning(reason, &object, &cause, KEEP_PODS),
         None => warning(reason, &object, "", deletion),
     }
 }
 
-fn why_not_taken_over(snapshot: &Snapshot, ironlb: &Installation) -> Option<String> {
+fn why_not_taken_over(snapshot: &Snapshot, ironlb: &Installation, unexpected: &[ObjectFinding]) -> Option<String> {
     if !ironlb.has(&[Part::Services, Part::Speakers]) {
         return Some("the Services or the Speakers could not be read".to_owned());
     }
@@ -48,8 +55,23 @@ fn why_not_taken_over(snapshot: &Snapshot, ironlb: &Installation) -> Option<Stri
             return Some(format!("ironlb cannot open the session of node {} with BgpPeer {peer}", report.node));
         }
     }
-    let (address, service) = snapshot.foreign_addresses().next()?;
-    Some(format!("ironlb has not taken over {address} of Service {}", service.id))
+    if let Some((address, service)) = snapshot.foreign_addresses().next() {
+        return Some(format!("ironlb has not taken over {address} of Service {}", service.id));
+    }
+    let error = unexpected.iter().find(|finding| may_prevent_announcement(snapshot, finding))?;
+    Some(format!("{} has the error {}", error.object, error.name))
+}
+
+/// True for an error of ironlb's configuration, or of a Service with an address.
+fn may_prevent_announcement(snapshot: &Snapshot, finding: &ObjectFinding) -> bool {
+    // Without endpoints, the old speakers cannot serve the address either.
+    if finding.severity != Severity::Error || finding.reason == Reason::NoEndpoints {
+        return false;
+    }
+    if let Some(ObjectRef::Service(id)) = &finding.condition_of {
+        return snapshot.services.get(id).is_some_and(|service| service.has_address());
+    }
+    matches!(finding.object.split_once(' '), Some(("Eip" | "BgpConf" | "BgpPeer", _)))
 }
 
 fn warning(reason: Reason, object: &str, message: &str, fix: &str) -> ObjectFinding {

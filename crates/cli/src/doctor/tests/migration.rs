@@ -140,6 +140,35 @@ fn old_pod_does_not_hide_a_session_that_ironlb_cannot_open() {
     }
 }
 
+/// The patch by which no node announces the address of the Service `web`.
+fn with_withheld(reason: &str) -> Value {
+    let withheld = json!([{"vip": "192.0.2.100", "reason": reason, "message": "m"}]);
+    json!({"Speaker n2": {"status": {"layer2": null}}, "Speaker n1": {"status": {"withheld": withheld}}})
+}
+
+#[test]
+fn error_of_the_configuration_or_of_an_announcement_keeps_the_old_pod() {
+    for patch in [
+        json!({"BgpPeer leaf": {"spec": {"nodeSelector": {"matchLabels": {"is": "typo"}}}}}),
+        json!({"BgpConf default": {"spec": {"as": null}}}),
+        json!({"Eip lan": {"spec": {"interface": "eth9"}}}),
+        with_withheld("InterfaceDown"),
+    ] {
+        for (facts, _) in beside_old_pod(&patch) {
+            let report = examine(&facts).json().to_string();
+
+            assert!(report.contains("Do not delete these pods yet"), "{patch}: {}", names(&facts));
+        }
+    }
+}
+
+#[test]
+fn service_without_endpoints_does_not_keep_the_old_pod() {
+    for (facts, _) in beside_old_pod(&with_withheld("NoEndpoints")) {
+        assert!(examine(&facts).json().to_string().contains("ironlb has taken over"), "{}", names(&facts));
+    }
+}
+
 #[test]
 fn session_that_waits_for_the_hand_over_or_is_disabled_does_not_keep_the_old_pod() {
     for (facts, warning) in beside_old_pod(&with_refusal("OtherLoadBalancer")) {

@@ -29,7 +29,7 @@ pub(super) fn replace_expected_findings(snapshot: &Snapshot, ironlb: &Installati
     } else if !ironlb.metallb_pods.is_empty() && ironlb.controller.is_some() {
         found.0.retain(|finding| !is_caused_by_old_speakers(finding));
         for pod in ironlb.metallb_pods.values() {
-            found.0.push(old_pod(snapshot, ironlb, Reason::OtherLoadBalancer, pod, DELETE_PODS));
+            found.0.push(old_pod(snapshot, ironlb, &found.0, Reason::OtherLoadBalancer, pod, DELETE_PODS));
         }
     }
 }

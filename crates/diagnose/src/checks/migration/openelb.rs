@@ -85,7 +85,7 @@ pub(super) fn replace_expected_findings(snapshot: &Snapshot, ironlb: &Installati
 
     if step == Step::DeletePods {
         for pod in ironlb.openelb_pods.values() {
-            found.0.push(old_pod(snapshot, ironlb, Reason::OpenElbRunning, pod, step.advice()));
+            found.0.push(old_pod(snapshot, ironlb, &found.0, Reason::OpenElbRunning, pod, step.advice()));
         }
         return;
     }
