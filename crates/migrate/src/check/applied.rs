@@ -22,10 +22,9 @@ pub fn applied_objects(
     must_be_applied: bool,
 ) -> Vec<(Severity, String)> {
     let outage = if must_be_applied { Severity::Error } else { Severity::Warning };
-    // If MetalLB selects Services, the user must split the pool, and one part can lose Layer 2 on purpose.
-    let selects_services =
-        converted.notes.iter().any(|note| note.widens_exposure && note.text.contains("serviceSelectors"));
-    let loss_of_layer2 = if selects_services { Severity::Warning } else { outage };
+    // To undo a wider exposure, the user may split a pool, and one part can lose Layer 2 on purpose.
+    let widens_exposure = converted.notes.iter().any(|note| note.widens_exposure);
+    let loss_of_layer2 = if widens_exposure { Severity::Warning } else { outage };
 
     let converted = Snapshot { nodes: applied.nodes.clone(), ..converted_objects(converted) };
     let (converted_pools, applied_pools) = (Pools::new(&converted), Pools::new(applied));
