@@ -78,7 +78,7 @@ pub use proxy_table::{MissingProxyTables, served_families};
 pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
-pub use step::{Step, step};
+pub use step::{Step, can_reach_targets, step};
 pub use vips::{Vip, awaited, vips};
 
 /// The cluster as a speaker sees it.

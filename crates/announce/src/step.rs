@@ -1,9 +1,10 @@
 //! One round of a speaker: it updates the memory and decides.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{NodeName, Timestamp};
+use ironlb_model::{Eip, InterfaceChoice, NodeName, Timestamp};
 
 use crate::decide::decide_on;
 use crate::owners::Owners;
@@ -22,6 +23,8 @@ pub struct Step {
     /// into [`LocalView::proxy_answers`].
     pub probes: BTreeSet<ProxyProbe>,
     pub owners: Arc<Owners>,
+    /// The `can_reach:` targets in the Eips of the vips, including deleted Eips. See [`can_reach_targets`].
+    pub targets_of_vips: BTreeSet<IpAddr>,
     /// When the next round is due if nothing changes before.
     pub wake_at: Option<Timestamp>,
 }
@@ -57,7 +60,21 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
         memory.takeover.ends_at(),
         owners.next_change(),
     ];
-    Step { announcements, probes, owners, wake_at: deadlines.into_iter().flatten().min() }
+    let targets_of_vips = vips.iter().filter_map(|vip| can_reach_target(vip.eip.as_deref()?)).collect();
+    Step { announcements, probes, owners, targets_of_vips, wake_at: deadlines.into_iter().flatten().min() }
+}
+
+/// The addresses whose routes the caller looks up for [`LocalView::can_reach`]. The target of a deleted Eip stays among
+/// them while a vip has the settings of that Eip.
+#[must_use]
+pub fn can_reach_targets(snapshot: &Snapshot, last: Option<&Step>) -> BTreeSet<IpAddr> {
+    let mut targets = last.map(|step| step.targets_of_vips.clone()).unwrap_or_default();
+    targets.extend(snapshot.eips.values().filter_map(|eip| can_reach_target(eip)));
+    targets
+}
+
+fn can_reach_target(eip: &Eip) -> Option<IpAddr> {
+    if let InterfaceChoice::CanReach(target) = eip.interface { Some(target) } else { None }
 }
 
 fn update_owners(

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::{BgpPlan, Snapshot};
+use ironlb_announce::BgpPlan;
 use ironlb_host::route::{default_gateway, default_next_hops, forwards_to_router, route_interface};
-use ironlb_model::{DefaultGateway, InterfaceChoice, InterfaceName, IpFamily, Prefix, Timestamp};
+use ironlb_model::{DefaultGateway, InterfaceName, IpFamily, Prefix, Timestamp};
 use tracing::{debug, info};
 
 /// How long answers for `can_reach:` and the gateways are valid while no interface changes. Chosen: a look-up costs 8
@@ -60,13 +60,7 @@ impl Routes {
     }
 
     /// Asks again for new targets and expired answers. Targets without a route are left out.
-    pub(crate) async fn refresh(&mut self, snapshot: Option<&Snapshot>, now: Timestamp) {
-        let targets: BTreeSet<IpAddr> = snapshot
-            .iter()
-            .flat_map(|snapshot| snapshot.eips.values())
-            .filter_map(|eip| if let InterfaceChoice::CanReach(target) = eip.interface { Some(target) } else { None })
-            .collect();
-
+    pub(crate) async fn refresh(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
         let is_fresh = self.asked_at.is_some_and(|at| now.since(at) < INTERFACES_VALID);
         if !is_fresh || targets != self.targets {
             self.look_up(targets, now).await;

@@ -168,7 +168,9 @@ impl Worker {
         let snapshot = listed.or(kept).map(Arc::new);
         let last_contact = self.context.kept.as_ref().map_or(last_contact, |kept| kept.last_contact);
 
-        self.routes.refresh(snapshot.as_deref(), now).await;
+        let last_step = self.decision.as_ref().map(|decision| &*decision.step);
+        let targets = snapshot.as_deref().map(|snapshot| ironlb_announce::can_reach_targets(snapshot, last_step));
+        self.routes.refresh(targets.unwrap_or_default(), now).await;
         self.aggregates.refresh(now).await;
         let facts = self.local_facts(stale_since, last_contact);
         let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();

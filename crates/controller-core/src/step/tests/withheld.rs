@@ -108,6 +108,7 @@ struct TestCluster {
     snapshot: Snapshot,
     leader: Memory,
     speaker: ironlb_announce::Memory,
+    last_step: Option<ironlb_announce::Step>,
     view: LocalView,
     view_change: ViewChange,
     other_host_has: Vec<IpAddr>,
@@ -151,6 +152,7 @@ impl TestCluster {
             snapshot,
             leader: memory(),
             speaker: ironlb_announce::Memory::default(),
+            last_step: None,
             view: new_view(),
             view_change,
             other_host_has: vec![layout.address(1)],
@@ -174,6 +176,7 @@ impl TestCluster {
             Op::NewLeader => self.leader = memory(),
             Op::RestartSpeaker => {
                 self.speaker = ironlb_announce::Memory::default();
+                self.last_step = None;
                 self.view = new_view();
             }
             Op::StopOtherHost => self.other_host_has.clear(),
@@ -211,18 +214,14 @@ impl TestCluster {
             let trimmed = seen.services.values().filter_map(|service| Service::clone(service).trimmed());
             *seen.services = trimmed.map(|service| (service.id.clone(), Arc::new(service))).collect();
 
-            // A speaker looks up the routes only for the Eips that exist.
-            self.view.can_reach.clear();
-            for eip in seen.eips.values() {
-                if let InterfaceChoice::CanReach(target) = eip.interface {
-                    self.view.can_reach.insert(target, self.layout.interface());
-                }
-            }
-
             let seen = seen.map_reports(|report| report.into());
+            let targets = ironlb_announce::can_reach_targets(&seen, self.last_step.as_ref());
+            self.view.can_reach = targets.into_iter().map(|target| (target, self.layout.interface())).collect();
+
             let step = ironlb_announce::step(&seen, &self.view, &mut self.speaker, seconds(self.now));
             self.probe_and_claim(&step.announcements);
-            self.report(step.announcements.report);
+            self.report(step.announcements.report.clone());
+            self.last_step = Some(step);
         }
     }
 
@@ -303,12 +302,9 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
         check(cluster.service(LIVE).record.unannounced.is_empty(), || format!("{live} is unannounced again"))?;
     }
 
+    check(cluster.is_announced(live), || format!("{live} is no longer announced"))?;
     // Outside the subnets of the nodes, only the Eip names the LAN.
-    let has_eip = cluster.conflict_detection().is_some();
-    if has_eip || layout.lan != Lan::Routed {
-        check(cluster.is_announced(live), || format!("{live} is no longer announced"))?;
-    }
-    let is_lan_known = has_eip || layout.lan == Lan::NodeSubnet;
+    let is_lan_known = cluster.conflict_detection().is_some() || layout.lan == Lan::NodeSubnet;
     if is_lan_known && cluster.is_released() {
         check(cluster.is_announced(withheld), || format!("{withheld} is still withheld"))?;
     }
@@ -369,6 +365,17 @@ fn end_of_the_conflict_releases_the_address_of_a_deleted_eip_on_a_vlan() {
     cluster.settle();
 
     assert!(cluster.is_announced(layout.address(1)));
+}
+
+#[test]
+fn live_address_of_a_deleted_eip_stays_on_the_route_to_its_target() {
+    let layout = Layout { lan: Lan::Routed, with_bgp: false };
+    let mut cluster = TestCluster::new(layout, |_| {});
+
+    cluster.perform(Op::Delete("a"));
+    cluster.settle();
+
+    assert_eq!(cluster.speaker.answering.get(&layout.address(2)), Some(&layout.interface()));
 }
 
 proptest! {
