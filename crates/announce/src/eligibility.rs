@@ -359,10 +359,12 @@ impl<'a> Judge<'a> {
         !Nic::from(own).subnets().any(|subnet| lan.contains(&subnet))
     }
 
-    /// The interface on which this node answers for a vip that this node may announce.
-    pub(crate) fn interface(&self, vip: &Vip<'_>) -> Option<&'a InterfaceName> {
-        let rules = self.eips.get(&Arc::as_ptr(vip.eip.as_ref()?))?;
-        let nic = rules.choice.interface_for(&rules.own_nics, self.candidates.own_node()?, vip.address)?;
+    /// The interface on which this node would answer for a vip, also if the vip is refused.
+    pub(crate) fn interface(&mut self, vip: &'a Vip<'a>) -> Option<&'a InterfaceName> {
+        let node = self.candidates.own_node()?;
+        // The rules of a deleted Eip do not exist yet if `check_announceable` has refused all its vips.
+        let rules = self.get_or_build_rules(vip.eip.as_ref()?);
+        let nic = rules.choice.interface_for(&rules.own_nics, node, vip.address)?;
         Some(nic.name)
     }
 }

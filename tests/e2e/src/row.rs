@@ -260,6 +260,12 @@ pub async fn apply(ns: &TestNamespace<'_>, rows: &[Row]) -> Result<()> {
     Ok(())
 }
 
+/// Runs `kubectl replace`, which removes the annotations that ironlb has added.
+pub async fn replace(ns: &TestNamespace<'_>, row: &Row) -> Result<()> {
+    let manifest = row.manifest(&row.namespace(ns)).to_string();
+    ns.cluster().site.kubectl_with(&["replace", "-f", "-"], &manifest).await.map(drop)
+}
+
 /// Waits until every row is fulfilled.
 pub async fn check(ns: &TestNamespace<'_>, rows: &[Row]) -> Result<()> {
     wait_for(PATIENCE, &format!("{} Services to match their rows", rows.len()), || async {

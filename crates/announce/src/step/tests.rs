@@ -43,6 +43,21 @@ fn the_memory_forgets_vips_that_are_gone() {
     assert!(found.announcements.withheld.values().all(|r| *r != WithholdCause::NoPool));
 }
 
+/// Without `interfaces` the node leaves the LAN, and without `in_conflict` it forgets the other host.
+#[test]
+fn a_conflict_keeps_its_interface_after_the_eip_is_deleted() {
+    let (mut site, mut view, mut memory) = (site(1, 1), view(), Memory::default());
+    edit_service(&mut site, "s0", |service| service.record.unannounced = [vip(0)].into());
+    view.used.insert(vip(0), "02:00:00:00:00:ee".parse().unwrap());
+    let _ = step(&site, &view, &mut memory, at(0));
+
+    site.eips.clear();
+    let decided = step(&site, &view, &mut memory, at(1000)).announcements;
+
+    assert_eq!(decided.in_conflict, [("eth0".into(), [vip(0)].into())].into());
+    assert_eq!(decided.interfaces, ["eth0".into()].into());
+}
+
 #[test]
 fn a_speaker_that_starts_announces_a_vip_whose_eip_was_deleted_before() {
     for (address, announcement) in [(vip(0), Announcement::Layer2), ("203.0.113.7".parse().unwrap(), Announcement::Bgp)]

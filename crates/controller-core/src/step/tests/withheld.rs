@@ -112,6 +112,8 @@ struct TestCluster {
     view: LocalView,
     view_change: ViewChange,
     other_host_has: Vec<IpAddr>,
+    /// True if a decision has ended a conflict although the other host still answered.
+    has_dropped_conflict: bool,
     now: u64,
 }
 
@@ -156,6 +158,7 @@ impl TestCluster {
             view: new_view(),
             view_change,
             other_host_has: vec![layout.address(1)],
+            has_dropped_conflict: false,
             now: 0,
         };
         cluster.settle();
@@ -229,7 +232,9 @@ impl TestCluster {
     fn probe_and_claim(&mut self, decided: &ironlb_announce::Announcements) {
         let lan = self.layout.interface();
         let is_still_probed = |vip: &IpAddr| decided.in_conflict.get(&lan).is_some_and(|vips| vips.contains(vip));
-        self.view.used.retain(|vip, _| is_still_probed(vip) && self.other_host_has.contains(vip));
+        self.view.used.retain(|vip, _| self.other_host_has.contains(vip));
+        self.has_dropped_conflict |= !self.view.used.keys().all(is_still_probed);
+        self.view.used.retain(|vip, _| is_still_probed(vip));
 
         self.speaker.answering.retain(|vip, _| decided.layer2.contains_key(vip));
         for (vip, spec) in &decided.layer2 {
@@ -299,6 +304,8 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
         was_released |= cluster.is_released();
 
         check(was_released || !cluster.is_announced(withheld), || format!("{withheld} is taken from its host"))?;
+        // The next probe would find the host again, but until then the Service shows another reason.
+        check(was_released || !cluster.has_dropped_conflict, || format!("{withheld} has lost its conflict"))?;
         check(cluster.service(LIVE).record.unannounced.is_empty(), || format!("{live} is unannounced again"))?;
     }
 
