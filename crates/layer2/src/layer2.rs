@@ -46,10 +46,10 @@ pub enum StartError {
 
 /// The thread of an interface did not start, and the next call of [`Layer2::set`] tries again.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot start the ARP/NDP responder on {interface}")]
+#[error("cannot start the ARP/NDP responder on {interface}: {cause}")]
 pub struct SetError {
     interface: InterfaceName,
-    source: std::io::Error,
+    cause: std::io::Error,
 }
 
 #[derive(Debug)]
@@ -285,7 +285,7 @@ impl Layer2 {
         name: &InterfaceName,
     ) -> Result<(), SetError> {
         if !workers.contains_key(name) {
-            let worker = self.spawn(name).map_err(|source| SetError { interface: name.clone(), source })?;
+            let worker = self.spawn(name).map_err(|cause| SetError { interface: name.clone(), cause })?;
             workers.insert(name.clone(), worker);
         }
         Ok(())
