@@ -356,7 +356,8 @@ impl fmt::Display for RefusalCause {
                         nodes.join(", ")
                     )?;
                 }
-                f.write_str("; expand spec.address, or delete a Service that has one of the addresses")?;
+                let wait = if *floating { "wait up to five minutes, " } else { "" };
+                write!(f, "; {wait}expand spec.address, or delete a Service that has one of the addresses")?;
                 not_shared.as_ref().map_or(Ok(()), |why| write!(f, "; {why}"))
             }
             Self::QuotaExceeded { eip, namespace, used, limit } => write!(
