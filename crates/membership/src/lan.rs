@@ -12,13 +12,13 @@ use crate::failure_detector::members::Members;
 use crate::failure_detector::own_link::OwnLink;
 use crate::io::{Config, Election, Expected, Link, Output};
 use crate::notice::Notice;
-use crate::ownership::answer_check::{AnswerCheck, SHORTEST_WAIT};
+use crate::ownership::answer_check::{AnswerCheck, SHORTEST_CHECK_DELAY};
 use crate::ownership::claimer::Claimer;
 use crate::ownership::owners::Owners;
 use crate::prober::{Prober, Purpose};
 use crate::requests::Requests;
 use crate::sender::Sender;
-use crate::timing::{LEAVE_WITHIN, LONGEST_DELAY, TICK};
+use crate::timing::{LEAVE_TIMEOUT, LONGEST_CALL_DELAY, TICK_INTERVAL};
 use crate::wire::claims::{Claim, Epoch};
 use crate::wire::hello::State;
 use crate::wire::observation::MemberId;
@@ -213,7 +213,7 @@ impl Lan {
     /// Offers all vips. When other nodes have claimed them, or after 2 s, a hello says that this speaker leaves.
     pub fn leave(&mut self, now: Timestamp) {
         self.advance_time(now);
-        self.leaves_at = Some(now + LEAVE_WITHIN);
+        self.leaves_at = Some(now + LEAVE_TIMEOUT);
         let offered = self.owners.own.claims().map(|(vip, claim)| (vip, Some(Claim { is_offered: true, ..claim })));
         self.owners.change(offered.collect(), &mut self.outputs);
         self.run_due_steps();
@@ -338,7 +338,7 @@ impl Lan {
 /// The steps around each input: `advance_time` before it, and `run_due_steps` after it.
 impl Lan {
     fn advance_time(&mut self, now: Timestamp) {
-        let ran = now.since(self.now).min(self.sleep + LONGEST_DELAY);
+        let ran = now.since(self.now).min(self.sleep + LONGEST_CALL_DELAY);
         let has_changed = self.members.advance_time(ran);
         if has_changed {
             self.outputs.push_back(Output::Changed);
@@ -402,7 +402,7 @@ impl Lan {
 
         let is_listening = self.members.is_starting() || self.now < self.listens_until;
         let is_waiting = !self.claimer.is_idle() || !self.requests.is_idle(awake) || self.owners.is_contested();
-        if is_listening || is_waiting || self.leaves_at.is_some() { sleep.min(TICK) } else { sleep }
+        if is_listening || is_waiting || self.leaves_at.is_some() { sleep.min(TICK_INTERVAL) } else { sleep }
     }
 
     fn test_own_link(&mut self) {
@@ -507,7 +507,7 @@ impl Lan {
 
     fn run_answer_check(&mut self) {
         let is_owner_running =
-            self.members.tested().is_some_and(|owner| owner.is_heard_for(SHORTEST_WAIT, self.members.awake()));
+            self.members.tested().is_some_and(|owner| owner.is_heard_for(SHORTEST_CHECK_DELAY, self.members.awake()));
         // An owner that pauses during its test answers later, and the probes of a silent node or of the own link are
         // more urgent.
         if !is_owner_running || self.prober.has_probed_kernels() || self.own_link.is_testing(self.members.awake()) {

@@ -7,26 +7,26 @@ use std::time::Duration;
 use ironlb_model::MacAddr;
 
 use crate::io::Probes;
-use crate::timing::{AwakeTime, DEAF, START};
+use crate::timing::{AwakeTime, DEAF_AFTER, STARTUP_TIME};
 
 /// The most probes in a series. If a LAN loses one frame in a hundred, all three are lost once in a million cases.
-const PROBES: u8 = 3;
+const PROBES_IN_A_SERIES: u8 = 3;
 
 /// The time after each probe of the kernel of a silent node.
-const BETWEEN_KERNEL_PROBES: Duration = Duration::from_millis(20);
+const KERNEL_PROBE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The same for a new vip. Chosen: a slow host does not matter, and a new Service is reachable after a second. RFC 5227
 /// needs 4 to 7 s.
-const BETWEEN_NEW_VIP_PROBES: Duration = Duration::from_millis(300);
+const NEW_VIP_PROBE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The same for a vip that may have an owner. Chosen: clients wait for the new owner, and speakers answer at once.
-const BETWEEN_OWNER_PROBES: Duration = Duration::from_millis(80);
+const OWNER_PROBE_INTERVAL: Duration = Duration::from_millis(80);
 
 /// The same for periodic probes: a node sends at most 5 a second, however many vips and LANs there are.
-const BETWEEN_PERIODIC_PROBES: Duration = Duration::from_millis(200);
+const PERIODIC_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The same for a vip that another host uses. Chosen: a host that misses requests for less than 3 s keeps its address.
-const BETWEEN_CONFLICT_PROBES: Duration = Duration::from_secs(1);
+const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Further probes for silent nodes wait. Chosen: ARP inspection allows 15 frames a second, which includes the replies
 /// to four watchers. One death needs at most five.
@@ -34,23 +34,23 @@ const KERNEL_PROBES_PER_SECOND: usize = 9;
 
 /// While hellos are missing, a node probes for any host after this time without a frame. Chosen: three attempts before
 /// it counts as deaf.
-const QUIET: Duration = Duration::from_millis(400);
-const BETWEEN_QUIET_PROBES: Duration = Duration::from_millis(200);
+const QUIET_AFTER: Duration = Duration::from_millis(400);
+const QUIET_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A frame of any host in this time after a series still shows that this node could hear an answer.
-const LATE_ANSWERS: Duration = Duration::from_millis(50);
+const LATE_ANSWER_WINDOW: Duration = Duration::from_millis(50);
 
 /// If no host answers, a probe is repeated after this pause. Chosen: ARP inspection allows 15 frames a second.
-pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_secs(1);
+pub(crate) const HOST_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time between two probes for any host while their result is not urgent.
-const BETWEEN_ROUNDS_AT_REST: Duration = Duration::from_secs(10);
+const IDLE_HOST_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The time for all probes of a new vip.
-pub(crate) const NEW_VIP_PROBED_AFTER: Duration = BETWEEN_NEW_VIP_PROBES.saturating_mul(PROBES as u32);
+pub(crate) const NEW_VIP_PROBE_TIME: Duration = NEW_VIP_PROBE_INTERVAL.saturating_mul(PROBES_IN_A_SERIES as u32);
 
 /// Further vips wait for the end of another series. Chosen: for new vips, a node sends at most 350 probes in a second.
-pub(crate) const AT_ONCE: usize = 100;
+pub(crate) const MAX_PARALLEL_SERIES: usize = 100;
 
 /// No host has these addresses (RFC 7600 section 4.8, RFC 6666). A host that answers for one answers for any address:
 /// it does proxy ARP.
@@ -166,7 +166,7 @@ impl Prober {
     }
 
     fn between_periodic(&self) -> Duration {
-        BETWEEN_PERIODIC_PROBES * self.lans.max(1)
+        PERIODIC_PROBE_INTERVAL * self.lans.max(1)
     }
 
     /// The next step of a series for a vip.
@@ -224,13 +224,13 @@ impl Prober {
 
     /// Probes whether this node hears any host.
     pub(crate) fn probe_hosts(&mut self, addresses: impl Iterator<Item = IpAddr>, is_urgent: bool) {
-        let pause = if self.now < START && self.host_heard_at < START / 5 {
+        let pause = if self.now < STARTUP_TIME && self.host_heard_at < STARTUP_TIME / 5 {
             // A node that hears no host knows it when its start ends.
-            START / 5
+            STARTUP_TIME / 5
         } else if is_urgent || self.host_probes > 0 {
-            BETWEEN_ROUNDS
+            HOST_PROBE_INTERVAL
         } else {
-            BETWEEN_ROUNDS_AT_REST
+            IDLE_HOST_PROBE_INTERVAL
         };
         if self.now < self.hosts_probed_at.max(self.host_heard_at) + pause {
             return;
@@ -247,7 +247,7 @@ impl Prober {
 
     /// True if a whole series of [`Prober::probe_hosts`] got no answer.
     pub(crate) fn finds_no_host(&self) -> bool {
-        self.host_probes > PROBES
+        self.host_probes > PROBES_IN_A_SERIES
     }
 
     /// Continues the probes of a silent node.
@@ -261,17 +261,17 @@ impl Prober {
     ) -> bool {
         let Series { sent, next_at } = probes.series;
         let has_heard = sent > 0 && self.host_heard_at >= probes.began;
-        probes.is_host_heard |= has_heard && self.now <= next_at + LATE_ANSWERS;
+        probes.is_host_heard |= has_heard && self.now <= next_at + LATE_ANSWER_WINDOW;
         if self.now < next_at {
             return false;
         }
 
         probes.has_lost_two |= sent >= 2 && !has_answered;
-        if probes.is_host_heard && (has_answered || sent >= PROBES) {
+        if probes.is_host_heard && (has_answered || sent >= PROBES_IN_A_SERIES) {
             // This node may have been cut off since the series.
-            return self.now < self.host_heard_at + QUIET + BETWEEN_QUIET_PROBES;
+            return self.now < self.host_heard_at + QUIET_AFTER + QUIET_PROBE_INTERVAL;
         }
-        if sent >= PROBES {
+        if sent >= PROBES_IN_A_SERIES {
             // The fault may be at this node. The series begins again when a host is heard.
             if !has_heard {
                 return false;
@@ -295,7 +295,7 @@ impl Prober {
                 self.send_to_hosts(target.gateways.iter().copied(), MacAddr::BROADCAST);
             }
         }
-        probes.series.record_probe(self.now + BETWEEN_KERNEL_PROBES);
+        probes.series.record_probe(self.now + KERNEL_PROBE_INTERVAL);
         self.kernel_probes.push(self.now);
         self.probe_node(target);
     }
@@ -303,8 +303,8 @@ impl Prober {
     /// Probes the gateways and a silent node if no frame arrives. Without their answers, this node would count as deaf.
     pub(crate) fn probe_if_quiet(&mut self, target: KernelTarget<'_>) {
         let quiet = self.now.saturating_sub(self.host_heard_at);
-        let pause = if quiet < DEAF { BETWEEN_QUIET_PROBES } else { BETWEEN_ROUNDS };
-        if quiet < QUIET || self.now < self.hosts_probed_at + pause {
+        let pause = if quiet < DEAF_AFTER { QUIET_PROBE_INTERVAL } else { HOST_PROBE_INTERVAL };
+        if quiet < QUIET_AFTER || self.now < self.hosts_probed_at + pause {
             return;
         }
 
@@ -334,20 +334,20 @@ impl Prober {
     /// Begins or continues the series before a claim. Returns the answers at its end. `is_new`: no node has answered
     /// for the vip yet.
     pub(crate) fn probe_before_claim(&mut self, vip: IpAddr, is_new: bool) -> Option<Answers> {
-        let pause = if is_new { BETWEEN_NEW_VIP_PROBES } else { BETWEEN_OWNER_PROBES };
+        let pause = if is_new { NEW_VIP_PROBE_INTERVAL } else { OWNER_PROBE_INTERVAL };
         self.advance(Purpose::Claim, vip, pause, |_| false)
     }
 
     /// Begins or continues the series for a vip that `host` uses. At its end, returns true if the host has answered.
     pub(crate) fn probe_conflict(&mut self, vip: IpAddr, host: MacAddr) -> Option<bool> {
         let answers =
-            self.advance(Purpose::Conflict, vip, BETWEEN_CONFLICT_PROBES, |answers| answers.hosts.contains(&host))?;
+            self.advance(Purpose::Conflict, vip, CONFLICT_PROBE_INTERVAL, |answers| answers.hosts.contains(&host))?;
         Some(answers.hosts.contains(&host))
     }
 
     /// The number of series of [`Prober::probe_conflict`] that together have the rate of periodic probes.
     pub(crate) fn conflicts_at_once(&self) -> usize {
-        usize::try_from(BETWEEN_CONFLICT_PROBES.as_millis() / self.between_periodic().as_millis()).unwrap_or(1).max(1)
+        usize::try_from(CONFLICT_PROBE_INTERVAL.as_millis() / self.between_periodic().as_millis()).unwrap_or(1).max(1)
     }
 
     /// Begins or continues a periodic series. Returns the answers at its end, which comes early if `is_enough` is true
@@ -369,7 +369,7 @@ impl Prober {
         is_enough: impl Fn(&Answers) -> bool,
     ) -> Option<Answers> {
         let vips = self.vips.entry(purpose).or_default();
-        if vips.len() >= AT_ONCE && !vips.contains_key(&vip) {
+        if vips.len() >= MAX_PARALLEL_SERIES && !vips.contains_key(&vip) {
             return None;
         }
         let (series, answers) = vips.entry(vip).or_default();
@@ -378,7 +378,7 @@ impl Prober {
         }
 
         answers.hosts.retain(|host| !self.proxies.contains(host));
-        if series.sent >= PROBES || (series.sent > 0 && is_enough(answers)) {
+        if series.sent >= PROBES_IN_A_SERIES || (series.sent > 0 && is_enough(answers)) {
             return vips.remove(&vip).map(|(_, answers)| answers);
         }
 
@@ -411,7 +411,7 @@ impl Prober {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::timing::{SPEAKER_RESTARTS, Timing};
+    use crate::timing::{RESTART_GRACE_PERIOD, Timing};
 
     const VIP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
 
@@ -426,7 +426,7 @@ mod tests {
                 answering.for_each(|(host, _)| prober.hear(address, *host, false));
             }
             if let Some(answers) = answers {
-                assert_eq!(prober.now().saturating_sub(began), NEW_VIP_PROBED_AFTER, "{hosts:?}");
+                assert_eq!(prober.now().saturating_sub(began), NEW_VIP_PROBE_TIME, "{hosts:?}");
                 return answers.hosts.into_iter().collect();
             }
             prober.set_time(prober.now() + Duration::from_millis(25));
@@ -476,6 +476,8 @@ mod tests {
 
     #[test]
     fn the_kernel_is_probed_before_a_speaker_has_restarted() {
-        assert!(Timing::default().silence() + u32::from(PROBES) * BETWEEN_KERNEL_PROBES < SPEAKER_RESTARTS);
+        assert!(
+            Timing::default().silence() + u32::from(PROBES_IN_A_SERIES) * KERNEL_PROBE_INTERVAL < RESTART_GRACE_PERIOD
+        );
     }
 }

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use crate::timing::{AwakeTime, OVERDUE};
+use crate::timing::{AwakeTime, OVERDUE_AFTER};
 use crate::wire::observation::{MemberId, Observation, ObservationKind};
 
 /// The wait before the first request, and between the first ones. Chosen: a hello on its way has arrived by then.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const SHORTEST_REQUEST_PAUSE: Duration = Duration::from_millis(50);
+const LONGEST_REQUEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest wait for a reply. Chosen: a speaker that pauses has either replied or been suspected by then.
-const REPLY_WITHIN: Duration = Duration::from_secs(3);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The average time between two hellos. Chosen: below the rate that a receiver takes for a flood.
-const BETWEEN_HELLOS: Duration = Duration::from_millis(2);
+const UNICAST_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Hellos can be sent this much ahead of the average, so that the rate needs no timer of its own.
-const BURST: Duration = Duration::from_millis(30);
+const UNICAST_BURST_TIME: Duration = Duration::from_millis(30);
 
 /// Observations about further speakers cause no request, so that a host with the key cannot fill the memory.
 const MAX_AWAITED: usize = 2_000;
@@ -66,11 +66,11 @@ pub(crate) struct Requests {
 impl Requests {
     /// Sends requests to the speaker of this observation until a hello of it arrives.
     pub(crate) fn await_hello(&mut self, speaker: Observation, need: Need, now: AwakeTime) {
-        let until = now + REPLY_WITHIN;
+        let until = now + REPLY_TIMEOUT;
         if let Some(awaited) = self.awaited.get_mut(&speaker.member) {
             *awaited = Awaited { speaker, need, until, ..*awaited };
         } else if self.awaited.len() < MAX_AWAITED {
-            let awaited = Awaited { speaker, need, since: now, until, next_at: now + SHORTEST_PAUSE };
+            let awaited = Awaited { speaker, need, since: now, until, next_at: now + SHORTEST_REQUEST_PAUSE };
             self.awaited.insert(speaker.member, awaited);
         }
     }
@@ -99,12 +99,12 @@ impl Requests {
     /// Repeats the requests that are due.
     pub(crate) fn repeat(&mut self, now: AwakeTime) {
         // An entry outlasts the next broadcasts, so that a speaker that never replies delays the claims only once.
-        self.awaited.retain(|_, awaited| now < awaited.until + OVERDUE);
+        self.awaited.retain(|_, awaited| now < awaited.until + OVERDUE_AFTER);
 
         let mut due = Vec::new();
         for awaited in self.awaited.values_mut().filter(|awaited| (awaited.next_at..awaited.until).contains(&now)) {
             let waited = now.saturating_sub(awaited.since);
-            awaited.next_at = now + (waited / 10).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+            awaited.next_at = now + (waited / 10).clamp(SHORTEST_REQUEST_PAUSE, LONGEST_REQUEST_PAUSE);
             due.push(awaited.speaker);
         }
         for speaker in due {
@@ -114,13 +114,13 @@ impl Requests {
 
     /// The hello to send now. The receivers take turns, so that a long table delays no other reply.
     pub(crate) fn take_unicast(&mut self, now: AwakeTime) -> Option<Unicast> {
-        if self.busy_until > now + BURST {
+        if self.busy_until > now + UNICAST_BURST_TIME {
             return None;
         }
         let after_last = self.outgoing.range((Bound::Excluded(self.last_receiver), Bound::Unbounded));
         let (&receiver, &unicast) = after_last.chain(&self.outgoing).next()?;
         self.last_receiver = receiver;
-        self.busy_until = self.busy_until.max(now) + BETWEEN_HELLOS;
+        self.busy_until = self.busy_until.max(now) + UNICAST_INTERVAL;
 
         if let Some(further) = unicast.further.checked_sub(1) {
             self.outgoing.insert(receiver, Unicast { is_request: false, part: unicast.part + 1, further, ..unicast });
@@ -132,7 +132,7 @@ impl Requests {
 
     /// True if this node must claim nothing, because a reply may show an owner.
     pub(crate) fn delays_claims(&self, now: AwakeTime) -> bool {
-        self.awaited.values().any(|awaited| awaited.need == Need::UnknownClaims && now < awaited.since + REPLY_WITHIN)
+        self.awaited.values().any(|awaited| awaited.need == Need::UnknownClaims && now < awaited.since + REPLY_TIMEOUT)
     }
 
     pub(crate) fn is_idle(&self, now: AwakeTime) -> bool {

@@ -10,15 +10,15 @@ use crate::wire::hello::{HealthLevel, Hello, Part, State, health_level};
 use crate::wire::observation::Observation;
 
 /// The shortest time between two urgent hellos. Chosen: below the rate that a receiver takes for a flood.
-const PAUSE: Duration = Duration::from_millis(3);
+const URGENT_HELLO_PAUSE: Duration = Duration::from_millis(3);
 
 /// A triggered update is broadcast again after this time. Chosen: a refutation that was lost once still arrives in
 /// time.
-const REPEAT_AFTER: Duration = Duration::from_millis(25);
+const UPDATE_REPEAT_DELAY: Duration = Duration::from_millis(25);
 
 /// The replies to a request also serve the hellos in this time after it, in nanoseconds. A speaker that starts is
 /// ready only in its second hello.
-const REQUEST_COVERS: u64 = 50_000_000;
+const REQUEST_WINDOW_NANOS: u64 = 50_000_000;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sent {
@@ -141,7 +141,7 @@ impl Sender {
 
     /// True if this speaker has asked all others for their claims since its hello with this number.
     pub(crate) fn has_requested_since(&self, sequence: u64) -> bool {
-        sequence <= self.request_sequence.saturating_add(REQUEST_COVERS)
+        sequence <= self.request_sequence.saturating_add(REQUEST_WINDOW_NANOS)
     }
 
     /// When the next hello is due. `has_new_part`: a part of the own table has not been broadcast yet.
@@ -175,10 +175,10 @@ impl Sender {
             is_request: urgency == Urgency::Request,
         };
 
-        self.paused_until = now + PAUSE;
+        self.paused_until = now + URGENT_HELLO_PAUSE;
         if urgency >= Urgency::TriggeredUpdate {
             self.state_version = self.next_sequence(now);
-            self.repeat_at = Some(now + REPEAT_AFTER);
+            self.repeat_at = Some(now + UPDATE_REPEAT_DELAY);
         }
         if delivery.is_request {
             // A request is also a triggered update, so its sequence number was set above.

@@ -66,7 +66,7 @@ impl Timing {
     /// Other nodes wait for this long after the last hello of a speaker, if the kernel of its node answers. That hello
     /// can be an interval old when a pause begins.
     pub(crate) fn tolerated_silence(self) -> Duration {
-        (SPEAKER_RESTARTS + self.interval).max(self.silence())
+        (RESTART_GRACE_PERIOD + self.interval).max(self.silence())
     }
 
     /// The time in which a speaker gets the replies to its request, or else the next fast hellos.
@@ -85,52 +85,52 @@ pub(crate) const SEARCH_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) const SEARCH_TIME: Duration = Duration::from_mins(10);
 
 /// After this time without a sign of life, two broadcasts of a speaker are missing.
-pub(crate) const OVERDUE: Duration = Duration::from_secs(11);
+pub(crate) const OVERDUE_AFTER: Duration = Duration::from_secs(11);
 
 /// The time between two calls while a vip is free or contested, or a request is open. Chosen: short beside these waits.
-pub(crate) const TICK: Duration = Duration::from_millis(20);
+pub(crate) const TICK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// If a call is later than this, the process did not run for the rest of the time.
-pub(crate) const LONGEST_DELAY: Duration = Duration::from_millis(30);
+pub(crate) const LONGEST_CALL_DELAY: Duration = Duration::from_millis(30);
 
 /// The vips of a silent speaker stay with its node for this long if the kernel of the node answers. The node still
 /// forwards connections of all clients that know its MAC address. Chosen: a speaker that was killed runs again by then.
-pub(crate) const SPEAKER_RESTARTS: Duration = Duration::from_secs(2);
+pub(crate) const RESTART_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// After this time, the missing parts of a changed table do not prevent failovers. Chosen: twice as long as the parts
 /// of 10,000 vips need.
-pub(crate) const PARTS_WITHIN: Duration = Duration::from_secs(1);
+pub(crate) const PARTS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The same if no table of the speaker was complete yet. Chosen: a speaker can send the most parts to 60 others in this
 /// time.
-pub(crate) const FIRST_PARTS_WITHIN: Duration = Duration::from_mins(1);
+pub(crate) const FIRST_PARTS_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A speaker that has heard no host for this long cannot know which nodes are alive.
-pub(crate) const DEAF: Duration = Duration::from_secs(1);
+pub(crate) const DEAF_AFTER: Duration = Duration::from_secs(1);
 
 /// The wait of each further candidate before it claims a free vip. The first candidate claims at once. Chosen: longer
 /// than a hello takes on a busy node.
-pub(crate) const BETWEEN_CANDIDATES: Duration = Duration::from_millis(150);
+pub(crate) const CANDIDATE_DELAY: Duration = Duration::from_millis(150);
 
 /// The same for a vip while its owner offers it and still answers. Chosen: longer, because the nodes may learn of a
-/// drain at different times, and each further owner is another move. An owner that ends waits for `LEAVE_WITHIN`.
-pub(crate) const BETWEEN_CANDIDATES_OF_OFFERED: Duration = Duration::from_millis(500);
+/// drain at different times, and each further owner is another move. An owner that ends waits for `LEAVE_TIMEOUT`.
+pub(crate) const OFFER_CANDIDATE_DELAY: Duration = Duration::from_millis(500);
 
 /// The extra wait of a node that should not own a vip. Chosen: a better node that has just started claims within this
 /// time.
-pub(crate) const LAST_RESORT_AFTER: Duration = Duration::from_secs(2);
+pub(crate) const LAST_RESORT_DELAY: Duration = Duration::from_secs(2);
 
 /// The wait before a node claims a vip that its owner has withdrawn without an offer. The owner knows a change, for
 /// example a deleted Service, that this node does not know yet. Chosen: after an outage of the API server, a node lists
 /// the objects again within 10 s, or later on a busy machine.
-pub(crate) const CHANGE_ARRIVES: Duration = Duration::from_secs(20);
+pub(crate) const WITHDRAWN_VIP_DELAY: Duration = Duration::from_secs(20);
 
 /// A speaker that starts claims nothing for this long. By then it has heard the claims of all others.
-pub(crate) const START: Duration = Duration::from_secs(1);
+pub(crate) const STARTUP_TIME: Duration = Duration::from_secs(1);
 
 /// The longest time for other nodes to claim the vips of a speaker that ends. Chosen: they need some milliseconds, and
 /// the last node of a cluster waits in vain.
-pub(crate) const LEAVE_WITHIN: Duration = Duration::from_secs(2);
+pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests {
@@ -143,7 +143,7 @@ mod tests {
         assert!(timing.late_after() < timing.fence());
         assert!(timing.fence() < timing.silence());
         // A hello arrives before the fence of the last one ends, even if a call is late.
-        assert!(timing.interval + LONGEST_DELAY < timing.fence());
+        assert!(timing.interval + LONGEST_CALL_DELAY < timing.fence());
     }
 
     #[test]

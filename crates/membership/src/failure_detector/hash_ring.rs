@@ -22,7 +22,7 @@ const MAX_NEIGHBORS: usize = 5;
 const MAX_OVERDUE: usize = 2;
 
 /// Hellos repeat a change for this long. Chosen: 20 hellos, so that a very bad link passes one of them.
-const CHANGE_LASTS: Duration = Duration::from_secs(2);
+const CHANGE_LIFETIME: Duration = Duration::from_secs(2);
 
 pub(crate) type AllMembers = BTreeMap<MemberId, Member>;
 
@@ -93,7 +93,7 @@ impl HashRing {
 
     pub(crate) fn forget_expired(&mut self, now: AwakeTime) {
         self.watchers.retain(|_, until| now < *until);
-        self.changes.retain(|(_, at)| now < *at + CHANGE_LASTS);
+        self.changes.retain(|(_, at)| now < *at + CHANGE_LIFETIME);
     }
 
     /// The receivers of fast hellos.

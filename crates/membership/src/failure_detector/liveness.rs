@@ -6,20 +6,20 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::prober::{KernelProbes, KernelTarget, Prober};
-use crate::timing::{AwakeTime, OVERDUE, Timing};
+use crate::timing::{AwakeTime, OVERDUE_AFTER, Timing};
 use crate::wire::observation::{MemberId, ObservationKind};
 
 /// The time in which a speaker can refute a suspicion. Chosen: the rest of the third interval after the probes.
 const REFUTATION_TIME: Duration = Duration::from_millis(40);
 
 /// The wait for a second witness. Chosen: time for three further watchers to suspect it, one after another.
-const SECOND_WITNESS_WITHIN: Duration = Duration::from_secs(1);
+const SECOND_WITNESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The wait of a single witness after another node has heard the speaker. Chosen: that node may pause for 2 s.
-const CONTRADICTION_LASTS: Duration = Duration::from_millis(2500);
+const CONTRADICTION_LIFETIME: Duration = Duration::from_millis(2500);
 
 /// Chosen: longer than a starved witness needs to repeat its suspicion.
-const SUSPICION_LASTS: Duration = Duration::from_secs(3);
+const SUSPICION_LIFETIME: Duration = Duration::from_secs(3);
 
 /// The limits of the back-off after a false suspicion. It grows only while no unicast hello arrives. Chosen: the
 /// longest one outlasts the period of the broadcasts, so the suspicions end.
@@ -31,7 +31,7 @@ const BACKOFF_ENDS_AFTER: Duration = Duration::from_secs(10);
 
 /// After this silence, a single witness with a proven link no longer doubts itself. Chosen: a path that loses half of
 /// its frames seldom loses eleven hellos in a row.
-const PROVEN_WITNESS_WAITS: Duration = Duration::from_secs(1);
+const PROVEN_WITNESS_DELAY: Duration = Duration::from_secs(1);
 
 /// What this node knows about its own reliability as a single witness.
 #[derive(Debug, Clone, Copy)]
@@ -101,7 +101,7 @@ impl Liveness {
 
     pub(crate) fn hear_sign_of_life(&mut self, now: AwakeTime) {
         self.sign_of_life_at = now;
-        self.overdue_at = now + OVERDUE;
+        self.overdue_at = now + OVERDUE_AFTER;
     }
 
     pub(crate) fn hear_suspicion(&mut self, now: AwakeTime, witness: MemberId) {
@@ -139,7 +139,7 @@ impl Liveness {
 
     /// Forgets old suspicions, and counts the witnesses that remain.
     pub(crate) fn count_witnesses(&mut self, now: AwakeTime) {
-        self.suspicions.retain(|_, at| now < *at + SUSPICION_LASTS);
+        self.suspicions.retain(|_, at| now < *at + SUSPICION_LIFETIME);
         if self.witnesses() >= 2 {
             self.confirmed_at.get_or_insert(now);
         } else {
@@ -160,14 +160,15 @@ impl Liveness {
 
     fn is_dead_for_single_witness(&self, now: AwakeTime, confidence: Confidence) -> bool {
         let Some(suspected_at) = self.suspected_at() else { return false };
-        let is_contradicted = self.sign_of_life_at > suspected_at && now < self.sign_of_life_at + CONTRADICTION_LASTS;
+        let is_contradicted =
+            self.sign_of_life_at > suspected_at && now < self.sign_of_life_at + CONTRADICTION_LIFETIME;
         // Other nodes send no fast hellos to a node that they do not hear. Only their broadcasts show that they live.
-        let waits_for_broadcast = !confidence.is_heard && now < self.sign_of_life_at + OVERDUE;
-        let is_cleared = confidence.is_link_proven && now >= self.hello_at + PROVEN_WITNESS_WAITS;
+        let waits_for_broadcast = !confidence.is_heard && now < self.sign_of_life_at + OVERDUE_AFTER;
+        let is_cleared = confidence.is_link_proven && now >= self.hello_at + PROVEN_WITNESS_DELAY;
         if is_contradicted || waits_for_broadcast || (confidence.loses_frames && !is_cleared) {
             return false;
         }
-        let wait = if confidence.expects_witness { SECOND_WITNESS_WITHIN } else { REFUTATION_TIME };
+        let wait = if confidence.expects_witness { SECOND_WITNESS_TIMEOUT } else { REFUTATION_TIME };
         now >= suspected_at + wait
     }
 
@@ -208,7 +209,7 @@ impl Liveness {
 
     /// True if the suspicion of this node has found no second witness in time.
     pub(crate) fn is_missed_only_here(&self, now: AwakeTime) -> bool {
-        self.suspected_at().is_some_and(|at| now >= at + SECOND_WITNESS_WITHIN)
+        self.suspected_at().is_some_and(|at| now >= at + SECOND_WITNESS_TIMEOUT)
     }
 
     /// True if hellos and a probe got lost, provided that the node is alive.

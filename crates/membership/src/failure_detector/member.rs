@@ -9,7 +9,7 @@ use ironlb_model::{Health, LinkQuality, MacAddr, NodeName};
 use crate::claim_table::ReceivedTable;
 use crate::failure_detector::liveness::Liveness;
 use crate::prober::{KernelTarget, Prober};
-use crate::timing::{AwakeTime, FIRST_PARTS_WITHIN, OVERDUE, PARTS_WITHIN, Timing};
+use crate::timing::{AwakeTime, FIRST_PARTS_TIMEOUT, OVERDUE_AFTER, PARTS_TIMEOUT, Timing};
 use crate::wire::hello::{Hello, State, health_level};
 use crate::wire::observation::{MemberId, Observation, ObservationKind};
 
@@ -123,7 +123,7 @@ impl Member {
 
         match hello.state {
             State::Starting => {
-                // The node is alive, so the claims of its last speaker count for `SPEAKER_RESTARTS`.
+                // The node is alive, so the claims of its last speaker count for `RESTART_GRACE_PERIOD`.
                 self.liveness.has_kernel = true;
                 self.incarnation = hello.incarnation;
                 Heard::Alive
@@ -233,7 +233,7 @@ impl Member {
 
     /// True if its broadcasts arrive, and its fast hellos do not.
     pub(crate) fn lacks_unicast(&self) -> bool {
-        !self.is_gone && self.only_broadcasts_since.is_some_and(|since| self.liveness.hello_at >= since + OVERDUE)
+        !self.is_gone && self.only_broadcasts_since.is_some_and(|since| self.liveness.hello_at >= since + OVERDUE_AFTER)
     }
 
     /// True if the node can own vips.
@@ -245,7 +245,7 @@ impl Member {
     ///
     /// A table that changes all the time is never complete. Then the old and the new claims count after some time.
     pub(crate) fn is_incomplete(&self, awake: AwakeTime) -> bool {
-        let limit = if self.table.was_complete() { PARTS_WITHIN } else { FIRST_PARTS_WITHIN };
+        let limit = if self.table.was_complete() { PARTS_TIMEOUT } else { FIRST_PARTS_TIMEOUT };
         self.is_ready() && self.incomplete_since.is_some_and(|since| awake < since + limit)
     }
 }

@@ -14,7 +14,7 @@ use crate::io::Expected;
 use crate::notice::{ClaimCause, Notice};
 use crate::prober::{KernelTarget, Prober};
 use crate::sender::Urgency;
-use crate::timing::{AwakeTime, BROADCAST_PERIOD, DEAF, SEARCH_PERIOD, SEARCH_TIME, START, Timing};
+use crate::timing::{AwakeTime, BROADCAST_PERIOD, DEAF_AFTER, SEARCH_PERIOD, SEARCH_TIME, STARTUP_TIME, Timing};
 use crate::wire::claims::{Claim, Epoch};
 use crate::wire::hello::{Hello, State};
 use crate::wire::observation::{MemberId, Observation, ObservationKind};
@@ -29,13 +29,13 @@ const MAX_INTERFACES: usize = 4;
 const PROBED_NODES: usize = 3;
 
 /// The longest time between two choices of the watched speakers. A choice reads all members, so no hello causes one.
-const BETWEEN_CHOICES: Duration = Duration::from_millis(250);
+const WATCH_CHOICE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// After a request to all speakers, this node watches those that stay silent for this long. Chosen: nine requests.
 const OVERDUE_AFTER_REQUEST: Duration = Duration::from_millis(500);
 
 /// This node distrusts its own link for this long after a loss. Chosen: a bad link seldom loses 50 hellos in a row.
-const LOSS_COUNTS_FOR: Duration = Duration::from_secs(5);
+const LINK_DISTRUSTED_FOR: Duration = Duration::from_secs(5);
 
 /// The result of [`Members::review`].
 #[derive(Debug, Default)]
@@ -156,7 +156,7 @@ impl Members {
         // end.
         let is_loss_explained = hello.link != LinkQuality::Good || hello.state == State::Deaf;
         if before.had_lost_frames && !is_loss_explained {
-            self.loses_frames_until = self.awake + LOSS_COUNTS_FOR;
+            self.loses_frames_until = self.awake + LINK_DISTRUSTED_FOR;
         }
         (heard, self.update_hash_ring(id, hello, before))
     }
@@ -286,7 +286,7 @@ impl Members {
 
         let mut has_new_receiver = std::mem::take(&mut self.has_new_watcher);
         if has_new_suspicion || !gone.is_empty() || self.awake >= self.next_choice_at {
-            self.next_choice_at = self.awake + BETWEEN_CHOICES;
+            self.next_choice_at = self.awake + WATCH_CHOICE_INTERVAL;
             self.hash_ring.forget_expired(self.awake);
             has_new_receiver |= self.hash_ring.choose(&mut self.all, self.awake);
         }
@@ -375,7 +375,7 @@ impl Members {
     pub(crate) fn broadcast_period(&self) -> Duration {
         if self.is_starting() && self.misses_all() {
             // A switch port can drop the first frames after the carrier has come.
-            return START / 5;
+            return STARTUP_TIME / 5;
         }
         if self.hash_ring.is_first(&self.all) && self.is_searching() { SEARCH_PERIOD } else { BROADCAST_PERIOD }
     }
@@ -445,7 +445,7 @@ impl Members {
     /// True in the first second. Until then, some speakers may not have been heard.
     #[must_use]
     pub fn is_starting(&self) -> bool {
-        self.awake < START
+        self.awake < STARTUP_TIME
     }
 
     /// True if other speakers should be on this LAN, and none is alive.
@@ -458,11 +458,11 @@ impl Members {
         self.has_lost_all_hosts(prober) || prober.finds_no_host() && self.misses_all()
     }
 
-    /// True if no host was heard for [`DEAF`], and at least one other speaker still counts as alive.
+    /// True if no host was heard for [`DEAF_AFTER`], and at least one other speaker still counts as alive.
     pub(crate) fn has_lost_all_hosts(&self, prober: &Prober) -> bool {
         let silent = self.awake.saturating_sub(prober.host_heard_at());
         let timeouts = self.watched().map(|member| member.liveness.silence());
-        silent > DEAF && timeouts.max().is_some_and(|longest| silent > longest)
+        silent > DEAF_AFTER && timeouts.max().is_some_and(|longest| silent > longest)
     }
 
     /// True if a speaker on this LAN cannot be heard, because hellos are dropped or a key is missing.

@@ -15,45 +15,45 @@ use crate::timing::AwakeTime;
 use crate::wire::observation::MemberId;
 
 /// A test starts if hellos to or from two nodes were late within this time. One bad link of another node starts none.
-const LATE_WITHIN: Duration = Duration::from_secs(20);
+const LATE_HELLO_WINDOW: Duration = Duration::from_secs(20);
 
 /// A test ends this long after its last cause. Chosen: about seven probes for each host.
-const TEST_LASTS: Duration = Duration::from_secs(4);
+const TEST_DURATION: Duration = Duration::from_secs(4);
 
 /// The length of the test after a watched node has found its link bad. If the whole LAN loses a few frames, that node
 /// may only have been unlucky, and this one must not look better. Chosen: with 2 % loss, nine of ten such tests find
 /// it.
-const COMPARISON_LASTS: Duration = Duration::from_secs(15);
+const COMPARISON_DURATION: Duration = Duration::from_secs(15);
 
 /// The time for each answer. Chosen: the rate of the answer check, which pauses meanwhile.
-const BETWEEN_PROBES: Duration = Duration::from_millis(200);
+const LINK_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// This many results count for each host: those of the last 29 s. Older ones are forgotten.
-const WINDOW: u32 = 48;
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+const COUNTED_PROBES: u32 = 48;
+const RESULT_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The link is lossy if each host has missed this many probes. Chosen: with 30 % loss, that takes about 12 s, or 22 s
 /// if only one direction loses frames. If all links lose frames, all other nodes have missed one by then.
-const LOSSY: u32 = 8;
+const MISSES_FOR_LOSSY: u32 = 8;
 
 /// A lossy link is reported for this long after the losses, and hands over for the shorter time. So after a fault of
 /// the whole LAN, no node hands over by the time that another one is good again.
 const LOSSY_FOR: Duration = Duration::from_secs(30);
-const HANDS_OVER_FOR: Duration = Duration::from_secs(5);
+const HAND_OVER_WINDOW: Duration = Duration::from_secs(5);
 
 /// Doubt ends when one host has answered this many probes in a row, which takes 26 to 38 s. Chosen: a LAN that loses 3
 /// % of its frames practically never passes. If no host is left to probe, doubt ends after the time.
-const CLEARED_BY: u32 = 64;
+const ANSWERS_TO_CLEAR: u32 = 64;
 const DOUBTFUL_FOR: Duration = Duration::from_mins(2);
 
 /// Losses that begin this soon after the node took the vips of a bad link may come from a flood that follows these
 /// vips.
-const FLOOD_FOLLOWS_WITHIN: Duration = Duration::from_secs(15);
+const FLOOD_WINDOW: Duration = Duration::from_secs(15);
 
 /// The gateway proves the link of a single witness by this many answers in a row, and this long without a loss. Chosen:
 /// the answers fit into a second, and a link with 30 % loss practically never passes 15 probes.
-const PROVEN_BY: u32 = 4;
-const PROVEN_AFTER_LOSS: Duration = Duration::from_secs(3);
+const ANSWERS_TO_PROVE: u32 = 4;
+const PROOF_DELAY_AFTER_LOSS: Duration = Duration::from_secs(3);
 
 /// The results of the probes for one host.
 #[derive(Debug, Clone, Copy, Default)]
@@ -68,7 +68,7 @@ struct Host {
 
 impl Host {
     fn record(&mut self, is_missed: bool) {
-        self.missed = (self.missed << 1 | u64::from(is_missed)) & ((1 << WINDOW) - 1);
+        self.missed = (self.missed << 1 | u64::from(is_missed)) & ((1 << COUNTED_PROBES) - 1);
         self.answers_in_a_row = if is_missed { 0 } else { self.answers_in_a_row.saturating_add(1) };
     }
 }
@@ -103,14 +103,14 @@ impl OwnLink {
         {
             self.other_late_at = Some(at);
         }
-        if self.other_late_at.is_some_and(|at| now < at + LATE_WITHIN) {
-            self.test_until(now + TEST_LASTS);
+        if self.other_late_at.is_some_and(|at| now < at + LATE_HELLO_WINDOW) {
+            self.test_until(now + TEST_DURATION);
         }
     }
 
     /// The link of a watched node was good until now.
     pub(crate) fn note_bad_link(&mut self, now: AwakeTime) {
-        self.test_until(now + COMPARISON_LASTS);
+        self.test_until(now + COMPARISON_DURATION);
     }
 
     fn test_until(&mut self, end: AwakeTime) {
@@ -142,7 +142,7 @@ impl OwnLink {
 
         // A single witness must know whether a loss was its own.
         if gateway.is_some() && members.is_single_witness_in_doubt() {
-            self.test_until(now + BETWEEN_PROBES);
+            self.test_until(now + LINK_PROBE_INTERVAL);
         }
         if now >= self.next_probe_at {
             self.count_missing_answer(prober);
@@ -168,14 +168,14 @@ impl OwnLink {
     /// Judges the link, and probes the host that has waited longest.
     fn step(&mut self, nodes: Option<[(IpAddr, MacAddr); 2]>, gateway: Option<IpAddr>, prober: &mut Prober) {
         let now = prober.now();
-        self.hosts.retain(|_, host| now < host.probed_at + FORGOTTEN_AFTER);
+        self.hosts.retain(|_, host| now < host.probed_at + RESULT_LIFETIME);
         let gateway = gateway.map(|address| (address, self.host(address).mac.unwrap_or(MacAddr::BROADCAST)));
         let targets: Vec<(IpAddr, MacAddr)> = nodes.into_iter().flatten().chain(gateway).collect();
         if nodes.is_some() {
             self.judge(&targets.iter().map(|(address, _)| self.host(*address)).collect::<Vec<_>>(), now);
         }
 
-        self.next_probe_at = now + BETWEEN_PROBES;
+        self.next_probe_at = now + LINK_PROBE_INTERVAL;
         if let Some(&(address, mac)) = targets.iter().min_by_key(|(address, _)| self.host(*address).probed_at) {
             self.hosts.entry(address).or_default().probed_at = now;
             self.awaited = Some(address);
@@ -189,23 +189,23 @@ impl OwnLink {
 
     /// The host with the fewest missed probes decides, because the others may have bad links of their own.
     fn judge(&mut self, hosts: &[Host], now: AwakeTime) {
-        if hosts.iter().any(|host| host.answers_in_a_row >= CLEARED_BY) {
+        if hosts.iter().any(|host| host.answers_in_a_row >= ANSWERS_TO_CLEAR) {
             self.doubtful_until = None;
         }
         if self.doubtful_until.is_some() || hosts.iter().filter(|host| host.missed != 0).count() >= 2 {
-            self.test_until(now + TEST_LASTS);
+            self.test_until(now + TEST_DURATION);
         }
 
         let fewest = hosts.iter().map(|host| host.missed.count_ones()).min().unwrap_or_default();
         if fewest > 0 {
             if self.doubtful_until.is_none() {
-                self.may_be_flooded = self.inherited_at.is_some_and(|at| now < at + FLOOD_FOLLOWS_WITHIN);
+                self.may_be_flooded = self.inherited_at.is_some_and(|at| now < at + FLOOD_WINDOW);
             }
             self.doubtful_until = Some(now + DOUBTFUL_FOR);
         }
-        if fewest >= LOSSY {
+        if fewest >= MISSES_FOR_LOSSY {
             self.lossy_until = Some(now + LOSSY_FOR);
-            self.hands_over_until = self.missed_at.map(|at| at + HANDS_OVER_FOR).filter(|until| *until > now);
+            self.hands_over_until = self.missed_at.map(|at| at + HAND_OVER_WINDOW).filter(|until| *until > now);
         }
     }
 
@@ -225,7 +225,7 @@ impl OwnLink {
 
     /// True if the running test shows that this link loses no frames.
     pub(crate) fn is_proven(&self, now: AwakeTime) -> bool {
-        self.answers >= PROVEN_BY && self.missed_at.is_none_or(|at| now >= at + PROVEN_AFTER_LOSS)
+        self.answers >= ANSWERS_TO_PROVE && self.missed_at.is_none_or(|at| now >= at + PROOF_DELAY_AFTER_LOSS)
     }
 
     pub(crate) fn is_testing(&self, now: AwakeTime) -> bool {
@@ -262,7 +262,7 @@ mod tests {
         let mut prober = Prober::default();
         link.note_bad_link(AwakeTime::ZERO);
         for probe in 1..=100 {
-            prober.set_time(BETWEEN_PROBES * probe);
+            prober.set_time(LINK_PROBE_INTERVAL * probe);
             prober.hear_any();
             link.run(members, None, &mut prober);
             for (address, mac) in prober.take_probes().addresses {

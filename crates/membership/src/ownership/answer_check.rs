@@ -10,13 +10,13 @@ use crate::prober::{Answers, Prober, Purpose};
 use crate::timing::AwakeTime;
 
 /// The time between two tests of a vip. Chosen: each test is a broadcast, and the faults are rare and lasting.
-const PERIOD: Duration = Duration::from_mins(1);
+const CHECK_PERIOD: Duration = Duration::from_mins(1);
 
 /// The same for a vip that is new or has a fault. Chosen: a user waits for the result.
-const SHORT_PERIOD: Duration = Duration::from_secs(8);
+const SHORT_CHECK_PERIOD: Duration = Duration::from_secs(8);
 
 /// The shortest wait for a test. Chosen: the other probes of a failover or a pause have ended by then.
-pub(crate) const SHORTEST_WAIT: Duration = Duration::from_secs(2);
+pub(crate) const SHORTEST_CHECK_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AnswerCheck {
@@ -36,7 +36,7 @@ impl AnswerCheck {
         self.queue.retain(|(_, vip)| vips.remove(vip));
 
         let now = prober.now();
-        self.queue.extend(vips.iter().map(|new| (next_turn(*new, SHORT_PERIOD, now), *new)));
+        self.queue.extend(vips.iter().map(|new| (next_turn(*new, SHORT_CHECK_PERIOD, now), *new)));
     }
 
     /// Continues the test. Returns true if the faults have changed.
@@ -53,7 +53,7 @@ impl AnswerCheck {
             let before = if self.is_failing { self.faults.insert(vip, hosts) } else { self.faults.remove(&vip) };
             has_changed |= before.as_ref() != self.faults.get(&vip);
 
-            let period = if self.is_failing { SHORT_PERIOD } else { PERIOD };
+            let period = if self.is_failing { SHORT_CHECK_PERIOD } else { CHECK_PERIOD };
             self.queue.pop_first();
             self.queue.insert((next_turn(vip, period, now), vip));
             if !self.is_failing {
@@ -76,7 +76,7 @@ impl AnswerCheck {
 
 /// Each vip has a fixed place in the period, so that the probes of all nodes do not come together.
 fn next_turn(vip: IpAddr, period: Duration, now: AwakeTime) -> AwakeTime {
-    let earliest = now + SHORTEST_WAIT;
+    let earliest = now + SHORTEST_CHECK_DELAY;
     let offset = SplitMix64::new(fnv(vip.to_string().bytes())).next_u64();
     let since_last_turn = (earliest.as_millis() + u128::from(offset)) % period.as_millis();
     earliest + period.saturating_sub(Duration::from_millis(u64::try_from(since_last_turn).unwrap_or_default()))

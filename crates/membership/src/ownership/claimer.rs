@@ -12,8 +12,8 @@ use crate::notice::{ClaimCause, Notice};
 use crate::ownership::conflicts::Conflicts;
 use crate::ownership::owner_polling::OwnerPolling;
 use crate::ownership::owners::Owners;
-use crate::prober::{AT_ONCE, NEW_VIP_PROBED_AFTER, Prober, Purpose};
-use crate::timing::{AwakeTime, BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, LAST_RESORT_AFTER};
+use crate::prober::{MAX_PARALLEL_SERIES, NEW_VIP_PROBE_TIME, Prober, Purpose};
+use crate::timing::{AwakeTime, CANDIDATE_DELAY, LAST_RESORT_DELAY, OFFER_CANDIDATE_DELAY, WITHDRAWN_VIP_DELAY};
 use crate::wire::claims::Claim;
 
 #[derive(Debug, Clone, Default)]
@@ -85,7 +85,7 @@ impl Claimer {
         self.backlog = if new.is_empty() { 0 } else { self.backlog.max(new.len()) };
 
         new.sort_unstable();
-        for (_, since, vip) in new.into_iter().skip(AT_ONCE) {
+        for (_, since, vip) in new.into_iter().skip(MAX_PARALLEL_SERIES) {
             self.free.remove(&vip);
             self.queued.push_back((vip, since));
         }
@@ -198,25 +198,25 @@ impl Claimer {
     fn wait_before_claim(&self, vip: IpAddr, is_probed: bool, members: &Members, owners: &Owners) -> Option<Duration> {
         let (rank, mut wait) = match *self.candidacies.as_ref()?.get(&vip)? {
             Candidacy::Candidate { rank } | Candidacy::Replaces { rank } => (rank, Duration::ZERO),
-            Candidacy::LastResort { rank } if members.offers_of(vip).next().is_none() => (rank, LAST_RESORT_AFTER),
+            Candidacy::LastResort { rank } if members.offers_of(vip).next().is_none() => (rank, LAST_RESORT_DELAY),
             Candidacy::LastResort { .. } | Candidacy::HandsOver => return None,
         };
 
         // Further candidates wait until the first one has probed a new vip, which may be the last of the backlog. A vip
         // that had an owner needs no such wait: each candidate sends its last probe after the claim of the one before.
         if rank > 0 && is_probed && self.new.contains(&vip) {
-            let batches = u32::try_from(self.backlog.div_ceil(AT_ONCE).max(1)).unwrap_or(u32::MAX);
-            wait += NEW_VIP_PROBED_AFTER.saturating_mul(batches);
+            let batches = u32::try_from(self.backlog.div_ceil(MAX_PARALLEL_SERIES).max(1)).unwrap_or(u32::MAX);
+            wait += NEW_VIP_PROBE_TIME.saturating_mul(batches);
         }
 
         // An owner that this node replaces still answers, like one that offers the vip.
         if owners.others.contains_key(&vip) {
-            return Some(wait + BETWEEN_CANDIDATES_OF_OFFERED * rank);
+            return Some(wait + OFFER_CANDIDATE_DELAY * rank);
         }
         wait += match owners.causes.get(&vip) {
-            Some(ClaimCause::Withdrawn(_)) => CHANGE_ARRIVES + BETWEEN_CANDIDATES * rank,
-            Some(ClaimCause::HandedOver(owner)) if members.offers(owner, vip) => BETWEEN_CANDIDATES_OF_OFFERED * rank,
-            _ => BETWEEN_CANDIDATES * rank,
+            Some(ClaimCause::Withdrawn(_)) => WITHDRAWN_VIP_DELAY + CANDIDATE_DELAY * rank,
+            Some(ClaimCause::HandedOver(owner)) if members.offers(owner, vip) => OFFER_CANDIDATE_DELAY * rank,
+            _ => CANDIDATE_DELAY * rank,
         };
         Some(wait)
     }

@@ -19,7 +19,7 @@ const URGENT_FOR: Duration = Duration::from_mins(10);
 const URGENT_CANDIDATES: u32 = 3;
 
 /// The time between all other probes, and between two reports of a conflict. Chosen: each report is a write.
-const SLOW_INTERVAL: Duration = Duration::from_mins(1);
+const SLOW_PROBE_INTERVAL: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Clone, Copy)]
 struct Conflict {
@@ -72,11 +72,11 @@ impl Conflicts {
                 continue;
             }
 
-            if now >= conflict.reported_at + SLOW_INTERVAL {
+            if now >= conflict.reported_at + SLOW_PROBE_INTERVAL {
                 conflict.reported_at = now;
                 outputs.push_back(Output::Used(vip, conflict.host));
             }
-            let next_at = if now < conflict.urgent_until { now } else { now + SLOW_INTERVAL };
+            let next_at = if now < conflict.urgent_until { now } else { now + SLOW_PROBE_INTERVAL };
             self.queue.insert((next_at, vip));
         }
     }

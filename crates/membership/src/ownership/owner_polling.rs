@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_model::MacAddr;
 
-use crate::prober::{BETWEEN_ROUNDS, Prober, Purpose};
+use crate::prober::{HOST_PROBE_INTERVAL, Prober, Purpose};
 use crate::timing::AwakeTime;
 
 /// The MAC address of the node that has answered for a vip. `None` if this node has yielded the vip and not probed it
@@ -56,7 +56,7 @@ impl OwnerPolling {
 
         // One silent vip may have been withdrawn, and a node that hears no host may be cut off.
         let (_, since) = *self.silent.get_or_insert((owner, prober.now()));
-        let is_owner_dead = prober.now() >= since + BETWEEN_ROUNDS && prober.host_heard_at() > since;
+        let is_owner_dead = prober.now() >= since + HOST_PROBE_INTERVAL && prober.host_heard_at() > since;
         if is_owner_dead {
             released.extend(self.vips.extract_if(.., |_, (_, other)| *other == owner).map(|(vip, _)| vip));
         }

@@ -9,7 +9,7 @@ use crate::claim_table::{Epochs, OwnTable};
 use crate::failure_detector::members::Members;
 use crate::io::Output;
 use crate::notice::{ClaimCause, Notice};
-use crate::timing::{AwakeTime, START};
+use crate::timing::{AwakeTime, STARTUP_TIME};
 use crate::wire::claims::{Claim, Epoch, wins};
 use crate::wire::hello::room_for_claims;
 
@@ -87,7 +87,7 @@ impl Owners {
         }
 
         let awake = members.awake();
-        self.yielded.retain(|_, at| awake.saturating_sub(*at) < START);
+        self.yielded.retain(|_, at| awake.saturating_sub(*at) < STARTUP_TIME);
         for (vip, (_, node)) in before.into_iter().filter(|(vip, _)| !self.others.contains_key(vip)) {
             // Two nodes can yield to each other in the same moment. Then no node has withdrawn the vip.
             self.causes.insert(vip, members.cause(node, vip, self.yielded.contains_key(&vip)));
