@@ -193,7 +193,7 @@ impl Lan {
     pub fn hear_claim(&mut self, now: Timestamp, vip: IpAddr, node: &NodeName) {
         self.advance_time(now);
         if self.owners.is_own(vip) {
-            let is_unheard = self.members.lack_hellos() && !self.members.is_heard(node);
+            let is_unheard = self.members.cannot_rely_on_hellos() && !self.members.is_on_time(node);
             if is_unheard && compare_preference(vip, node, &self.owners.node).is_gt() {
                 self.owners.yield_to(node.clone(), vip, self.members.awake(), &mut self.outputs);
                 self.claimer.poll(vip, None, self.members.awake());
@@ -363,7 +363,7 @@ impl Lan {
         // The other nodes still wait. A speaker that listened now might pause again before it ever answers.
         self.has_backlog = true;
         // The owner of the tested vip may have paused too, and its waiting hellos would hide that.
-        self.prober.retain(Purpose::Test, |_| false);
+        self.prober.retain(Purpose::AnswerCheck, |_| false);
         self.outputs.push_back(Output::Notice(Notice::Late { silent }));
     }
 
@@ -472,7 +472,7 @@ impl Lan {
 
     /// Claims free vips, if this node knows the claims of all other speakers as far as it can.
     fn claim_free_vips(&mut self) {
-        let lacks_hellos = self.members.lack_hellos();
+        let lacks_hellos = self.members.cannot_rely_on_hellos();
         if lacks_hellos {
             self.hears_all_at = self.now + self.members.timing().listen();
         } else {
@@ -507,11 +507,11 @@ impl Lan {
 
     fn run_answer_check(&mut self) {
         let is_owner_running =
-            self.members.tested().is_some_and(|owner| owner.is_heard_for(SHORTEST_CHECK_DELAY, self.members.awake()));
+            self.members.tested().is_some_and(|owner| owner.is_on_time_for(SHORTEST_CHECK_DELAY, self.members.awake()));
         // An owner that pauses during its test answers later, and the probes of a silent node or of the own link are
         // more urgent.
         if !is_owner_running || self.prober.has_probed_kernels() || self.own_link.is_testing(self.members.awake()) {
-            self.prober.retain(Purpose::Test, |_| false);
+            self.prober.retain(Purpose::AnswerCheck, |_| false);
             return;
         }
 

@@ -73,7 +73,7 @@ pub(crate) enum Purpose {
     /// To see that its owner still answers, on a LAN without hellos.
     Poll,
     /// To count the hosts that answer one probe.
-    Test,
+    AnswerCheck,
 }
 
 /// The hosts that have answered for a vip.
@@ -98,7 +98,7 @@ impl Series {
     }
 }
 
-/// The state of [`Prober::probe_kernel`] for one silent node.
+/// The state of [`Prober::run_kernel_series`] for one silent node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct KernelProbes {
     series: Series,
@@ -145,7 +145,7 @@ pub(crate) struct Prober {
     /// The number of probes for any host since one was heard, and the time of the last one.
     host_probes: u8,
     hosts_probed_at: AwakeTime,
-    /// The times of the probes of [`Prober::probe_kernel`] in the last second.
+    /// The times of the probes of [`Prober::run_kernel_series`] in the last second.
     kernel_probes: Vec<AwakeTime>,
     outgoing: Probes,
 }
@@ -165,7 +165,7 @@ impl Prober {
         self.lans = u32::try_from(lans).unwrap_or(u32::MAX);
     }
 
-    fn between_periodic(&self) -> Duration {
+    fn periodic_interval(&self) -> Duration {
         PERIODIC_PROBE_INTERVAL * self.lans.max(1)
     }
 
@@ -199,7 +199,7 @@ impl Prober {
             self.proxies.insert(host);
         }
 
-        let test = self.vips.get(&Purpose::Test).and_then(|vips| vips.get(&address));
+        let test = self.vips.get(&Purpose::AnswerCheck).and_then(|vips| vips.get(&address));
         let is_first_foreign_answer = !is_node && test.is_some_and(|(_, answers)| answers.hosts == answers.nodes);
         if is_first_foreign_answer && !self.proxies.contains(&host) {
             self.broadcast([no_host(address)]);
@@ -253,7 +253,7 @@ impl Prober {
     /// Continues the probes of a silent node.
     ///
     /// Returns true if its kernel has answered, or after a whole series during which any host was heard.
-    pub(crate) fn probe_kernel(
+    pub(crate) fn run_kernel_series(
         &mut self,
         probes: &mut KernelProbes,
         target: KernelTarget<'_>,
@@ -333,32 +333,32 @@ impl Prober {
 
     /// Begins or continues the series before a claim. Returns the answers at its end. `is_new`: no node has answered
     /// for the vip yet.
-    pub(crate) fn probe_before_claim(&mut self, vip: IpAddr, is_new: bool) -> Option<Answers> {
+    pub(crate) fn run_claim_series(&mut self, vip: IpAddr, is_new: bool) -> Option<Answers> {
         let pause = if is_new { NEW_VIP_PROBE_INTERVAL } else { OWNER_PROBE_INTERVAL };
         self.advance(Purpose::Claim, vip, pause, |_| false)
     }
 
     /// Begins or continues the series for a vip that `host` uses. At its end, returns true if the host has answered.
-    pub(crate) fn probe_conflict(&mut self, vip: IpAddr, host: MacAddr) -> Option<bool> {
+    pub(crate) fn run_conflict_series(&mut self, vip: IpAddr, host: MacAddr) -> Option<bool> {
         let answers =
             self.advance(Purpose::Conflict, vip, CONFLICT_PROBE_INTERVAL, |answers| answers.hosts.contains(&host))?;
         Some(answers.hosts.contains(&host))
     }
 
-    /// The number of series of [`Prober::probe_conflict`] that together have the rate of periodic probes.
+    /// The number of series of [`Prober::run_conflict_series`] that together have the rate of periodic probes.
     pub(crate) fn conflicts_at_once(&self) -> usize {
-        usize::try_from(CONFLICT_PROBE_INTERVAL.as_millis() / self.between_periodic().as_millis()).unwrap_or(1).max(1)
+        usize::try_from(CONFLICT_PROBE_INTERVAL.as_millis() / self.periodic_interval().as_millis()).unwrap_or(1).max(1)
     }
 
     /// Begins or continues a periodic series. Returns the answers at its end, which comes early if `is_enough` is true
     /// for them.
-    pub(crate) fn probe(
+    pub(crate) fn run_periodic_series(
         &mut self,
         purpose: Purpose,
         vip: IpAddr,
         is_enough: impl Fn(&Answers) -> bool,
     ) -> Option<Answers> {
-        self.advance(purpose, vip, self.between_periodic(), is_enough)
+        self.advance(purpose, vip, self.periodic_interval(), is_enough)
     }
 
     fn advance(
@@ -386,7 +386,7 @@ impl Prober {
         match purpose {
             // A claim has no time for a second step, because some proxies answer late on purpose.
             Purpose::Claim => self.broadcast([no_host(vip)]),
-            Purpose::Conflict | Purpose::Poll | Purpose::Test => *answers = Answers::default(),
+            Purpose::Conflict | Purpose::Poll | Purpose::AnswerCheck => *answers = Answers::default(),
         }
         self.broadcast([vip]);
         None
@@ -401,7 +401,7 @@ impl Prober {
     pub(crate) fn take_probes(&mut self) -> Probes {
         // A host can stop doing proxy ARP. The next claim or answer check finds the proxies again.
         let is_running = |purpose| self.vips.get(&purpose).is_some_and(|vips| !vips.is_empty());
-        if !is_running(Purpose::Claim) && !is_running(Purpose::Test) {
+        if !is_running(Purpose::Claim) && !is_running(Purpose::AnswerCheck) {
             self.proxies.clear();
         }
         std::mem::take(&mut self.outgoing)
@@ -420,7 +420,7 @@ mod tests {
     fn probe(prober: &mut Prober, hosts: &[(MacAddr, &[IpAddr])]) -> Vec<MacAddr> {
         let began = prober.now();
         loop {
-            let answers = prober.probe_before_claim(VIP, true);
+            let answers = prober.run_claim_series(VIP, true);
             for address in prober.take_probes().addresses.into_keys() {
                 let answering = hosts.iter().filter(|(_, addresses)| addresses.contains(&address));
                 answering.for_each(|(host, _)| prober.hear(address, *host, false));
@@ -439,7 +439,7 @@ mod tests {
         let mut left: BTreeSet<IpAddr> = (0..1000_u32).map(|n| IpAddr::from(n.to_be_bytes())).collect();
         for millis in (0..12_000_u16).step_by(25) {
             prober.set_time(AwakeTime::from_millis(millis.into()));
-            left.retain(|vip| prober.probe_before_claim(*vip, true).is_none());
+            left.retain(|vip| prober.run_claim_series(*vip, true).is_none());
             frames += prober.take_probes().addresses.keys().filter(|address| !NO_HOST.contains(address)).count();
             assert!(frames <= usize::from(100 * (1 + millis / 300)), "{frames} frames after {millis} ms");
         }
@@ -469,7 +469,7 @@ mod tests {
         prober.set_time(AwakeTime::from_secs(61));
         prober.probe_if_quiet(target);
         prober.probe_once(watched, MacAddr([4; 6]));
-        prober.probe_before_claim(VIP, true);
+        prober.run_claim_series(VIP, true);
 
         assert_eq!(prober.take_probes().hosts, [gateway, silent, expected, watched].into());
     }

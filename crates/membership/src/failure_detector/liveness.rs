@@ -129,7 +129,7 @@ impl Liveness {
         }
         let suspect_at = self.suspect_at();
         let Some(watch) = &mut self.watch else { return false };
-        let is_probed = prober.probe_kernel(&mut watch.probes, target, self.has_kernel);
+        let is_probed = prober.run_kernel_series(&mut watch.probes, target, self.has_kernel);
         if !is_probed || now < suspect_at || watch.suspected_at.is_some() {
             return false;
         }

@@ -64,17 +64,17 @@ pub(crate) struct Member {
 
 /// What a hello changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum HelloEffect {
     /// The hello is ignored.
-    Nothing,
+    Ignored,
     /// The hello seems old. A request shows whether it is a replay, or whether a clock is wrong.
     Old,
     /// The speaker is alive. Its claims are the same.
-    Alive,
+    SignOfLife,
     /// Its claims are the same, and its [`Health`] or [`LinkQuality`] is not.
-    Health,
+    NewHealth,
     /// Its claims changed, or it came back, or it left.
-    Change,
+    NewState,
 }
 
 impl Member {
@@ -104,10 +104,10 @@ impl Member {
         }
     }
 
-    pub(crate) fn hear(&mut self, hello: &Hello, receiver: Receiver) -> Heard {
+    pub(crate) fn hear(&mut self, hello: &Hello, receiver: Receiver) -> HelloEffect {
         // A watcher gets each broadcast twice.
         if hello.sequence == self.sequence {
-            return Heard::Nothing;
+            return HelloEffect::Ignored;
         }
         if !self.is_new(hello, receiver) {
             return self.hear_old(receiver.awake);
@@ -126,13 +126,13 @@ impl Member {
                 // The node is alive, so the claims of its last speaker count for `RESTART_GRACE_PERIOD`.
                 self.liveness.has_kernel = true;
                 self.incarnation = hello.incarnation;
-                Heard::Alive
+                HelloEffect::SignOfLife
             }
             State::Leaving => {
                 self.is_gone = true;
                 self.has_left = true;
                 self.table = ReceivedTable::default();
-                Heard::Change
+                HelloEffect::NewState
             }
             State::Ready | State::Deaf => self.hear_running(hello, receiver),
         }
@@ -145,18 +145,18 @@ impl Member {
 
     /// Handles a hello whose sequence number is too low: a replay, or a sender whose clock is behind.
     ///
-    /// Returns [`Heard::Old`] if the caller should challenge the sender with a request. A living sender quotes the
-    /// request, so its reply counts as new. Returns [`Heard::Nothing`] in the pause between two challenges.
-    fn hear_old(&mut self, awake: AwakeTime) -> Heard {
+    /// Returns [`HelloEffect::Old`] if the caller should challenge the sender with a request. A living sender quotes the
+    /// request, so its reply counts as new. Returns [`HelloEffect::Ignored`] in the pause between two challenges.
+    fn hear_old(&mut self, awake: AwakeTime) -> HelloEffect {
         if awake < self.next_challenge_at {
-            return Heard::Nothing;
+            return HelloEffect::Ignored;
         }
         self.next_challenge_at = awake + self.challenge_pause;
         self.challenge_pause = LONGEST_CHALLENGE_PAUSE.min(self.challenge_pause * 2);
-        Heard::Old
+        HelloEffect::Old
     }
 
-    fn hear_running(&mut self, hello: &Hello, receiver: Receiver) -> Heard {
+    fn hear_running(&mut self, hello: &Hello, receiver: Receiver) -> HelloEffect {
         let hears = hello.state == State::Ready;
         let has_restarted = self.incarnation != hello.incarnation;
         let has_other_state = has_restarted || self.is_gone || self.hears != hears;
@@ -190,11 +190,11 @@ impl Member {
         }
 
         if has_other_claims || has_other_state {
-            Heard::Change
+            HelloEffect::NewState
         } else if has_other_health {
-            Heard::Health
+            HelloEffect::NewHealth
         } else {
-            Heard::Alive
+            HelloEffect::SignOfLife
         }
     }
 
@@ -213,11 +213,11 @@ impl Member {
         if !self.health.is_stale() {
             return self.health;
         }
-        Health { stale_for: self.health.stale_for + self.silent(awake), ..self.health }
+        Health { stale_for: self.health.stale_for + self.time_since_hello(awake), ..self.health }
     }
 
     /// The time since its last hello.
-    pub(crate) fn silent(&self, awake: AwakeTime) -> Duration {
+    pub(crate) fn time_since_hello(&self, awake: AwakeTime) -> Duration {
         awake.saturating_sub(self.liveness.hello_at)
     }
 
@@ -227,7 +227,7 @@ impl Member {
     }
 
     /// True if its hellos have arrived without a pause for this long.
-    pub(crate) fn is_heard_for(&self, time: Duration, awake: AwakeTime) -> bool {
+    pub(crate) fn is_on_time_for(&self, time: Duration, awake: AwakeTime) -> bool {
         !self.is_silent(awake) && awake >= self.liveness.resumed_at + time
     }
 
@@ -268,7 +268,7 @@ mod tests {
             millis: u64,
             sequence: u64,
             quoted: u64,
-            heard: Heard,
+            effect: HelloEffect,
         }
         let mut member = Member::new(&Hello::example(), 100);
         let steps = [
@@ -277,36 +277,42 @@ mod tests {
                 millis: 110,
                 sequence: 90,
                 quoted: 0,
-                heard: Heard::Old,
+                effect: HelloEffect::Old,
             },
-            Step { name: "the same within a second", millis: 120, sequence: 91, quoted: 0, heard: Heard::Nothing },
-            Step { name: "from after the start", millis: 200, sequence: 150, quoted: 0, heard: Heard::Change },
-            Step { name: "a copy", millis: 2000, sequence: 150, quoted: 0, heard: Heard::Nothing },
+            Step {
+                name: "the same within a second",
+                millis: 120,
+                sequence: 91,
+                quoted: 0,
+                effect: HelloEffect::Ignored,
+            },
+            Step { name: "from after the start", millis: 200, sequence: 150, quoted: 0, effect: HelloEffect::NewState },
+            Step { name: "a copy", millis: 2000, sequence: 150, quoted: 0, effect: HelloEffect::Ignored },
             Step {
                 name: "a replay after a long silence",
                 millis: 90_000,
                 sequence: 149,
                 quoted: 200,
-                heard: Heard::Old,
+                effect: HelloEffect::Old,
             },
             Step {
                 name: "a quote that the receiver has not sent",
                 millis: 92_000,
                 sequence: 149,
                 quoted: 99_000,
-                heard: Heard::Old,
+                effect: HelloEffect::Old,
             },
             Step {
                 name: "the sender's clock was set back",
                 millis: 92_010,
                 sequence: 5,
                 quoted: 92_000,
-                heard: Heard::Alive,
+                effect: HelloEffect::SignOfLife,
             },
-            Step { name: "its next hello", millis: 92_100, sequence: 6, quoted: 0, heard: Heard::Alive },
+            Step { name: "its next hello", millis: 92_100, sequence: 6, quoted: 0, effect: HelloEffect::SignOfLife },
         ];
 
-        for Step { name, millis, sequence, quoted, heard } in steps {
+        for Step { name, millis, sequence, quoted, effect } in steps {
             let quote = Observation {
                 kind: ObservationKind::Addressed,
                 member: MemberId::default(),
@@ -315,7 +321,7 @@ mod tests {
             };
             let hello = Hello { sequence, observations: vec![quote], ..Hello::example() };
 
-            assert_eq!(member.hear(&hello, at(millis)), heard, "{name}");
+            assert_eq!(member.hear(&hello, at(millis)), effect, "{name}");
         }
     }
 

@@ -9,7 +9,7 @@ use ironlb_model::{Health, LinkQuality, LostHellos, MacAddr, NodeName};
 use crate::claim_table::{MAX_CLAIMS, ReceivedTable};
 use crate::failure_detector::hash_ring::{AllMembers, HashRing};
 use crate::failure_detector::liveness::Confidence;
-use crate::failure_detector::member::{Heard, Member, Receiver};
+use crate::failure_detector::member::{HelloEffect, Member, Receiver};
 use crate::io::Expected;
 use crate::notice::{ClaimCause, Notice};
 use crate::prober::{KernelTarget, Prober};
@@ -42,7 +42,7 @@ const LINK_DISTRUSTED_FOR: Duration = Duration::from_secs(5);
 pub(crate) struct Review {
     /// The speakers that are dead from now on.
     pub(crate) gone: Vec<(MemberId, Notice)>,
-    /// True if [`Members::heard`] has changed for another reason.
+    /// True if [`Members::reachable`] has changed for another reason.
     pub(crate) has_changed: bool,
     pub(crate) urgency: Urgency,
 }
@@ -99,7 +99,7 @@ pub struct Members {
     /// The other nodes on this LAN, by their Speaker objects.
     expected: Vec<Expected>,
     /// True if a speaker on this LAN has no key in common with this one.
-    lack_key: bool,
+    lacks_common_key: bool,
 }
 
 /// Inputs.
@@ -115,7 +115,8 @@ impl Members {
 
     /// Notes which other speakers should be on this LAN.
     pub(crate) fn expect(&mut self, others: Vec<Expected>) {
-        self.lack_key = others.iter().any(|other| other.is_alive && !other.has_key && !self.is_alive(&other.node));
+        self.lacks_common_key =
+            others.iter().any(|other| other.is_alive && !other.has_key && !self.is_alive(&other.node));
         self.expected = others;
     }
 
@@ -128,9 +129,9 @@ impl Members {
 
     /// Takes a hello without its observations. Returns what changed, and a notice if the speaker came, returned or
     /// left.
-    pub(crate) fn hear(&mut self, id: MemberId, hello: &Hello, own_sequence: u64) -> (Heard, Option<Notice>) {
+    pub(crate) fn hear(&mut self, id: MemberId, hello: &Hello, own_sequence: u64) -> (HelloEffect, Option<Notice>) {
         if !self.make_room(id, &hello.node) {
-            return (Heard::Nothing, None);
+            return (HelloEffect::Ignored, None);
         }
         let member = self.all.entry(id).or_insert_with(|| Member::new(hello, self.started));
         let before = BeforeHello::of(member);
@@ -143,13 +144,13 @@ impl Members {
             awake: self.awake,
             has_room: other_claims < MAX_CLAIMS,
         };
-        let heard = member.hear(hello, receiver);
-        if matches!(heard, Heard::Nothing | Heard::Old) {
-            return (heard, None);
+        let effect = member.hear(hello, receiver);
+        if matches!(effect, HelloEffect::Ignored | HelloEffect::Old) {
+            return (effect, None);
         }
 
         self.claims = other_claims + member.table.len();
-        if heard == Heard::Change {
+        if effect == HelloEffect::NewState {
             self.next_choice_at = self.awake;
         }
         // A node that knows of its bad link explains the loss. A deaf one misses every probe, so the doubt would never
@@ -158,7 +159,7 @@ impl Members {
         if before.had_lost_frames && !is_loss_explained {
             self.loses_frames_until = self.awake + LINK_DISTRUSTED_FOR;
         }
-        (heard, self.update_hash_ring(id, hello, before))
+        (effect, self.update_hash_ring(id, hello, before))
     }
 
     /// Updates the watchers and the observations after a new hello. Returns a notice if the speaker came, returned or
@@ -335,7 +336,10 @@ impl Members {
                 self.last_death_at = self.awake;
                 self.hash_ring.remove_watcher(id);
                 self.hash_ring.add_change(member.observation(ObservationKind::Dead), self.awake);
-                gone.push((id, Notice::Gone { node: member.node.clone(), silent: member.silent(self.awake) }));
+                gone.push((
+                    id,
+                    Notice::Gone { node: member.node.clone(), silent: member.time_since_hello(self.awake) },
+                ));
             } else if member.liveness.witnesses() > 0 {
                 self.suspects.insert(id);
             }
@@ -469,17 +473,17 @@ impl Members {
     ///
     /// Then the answers to probes show which vips have an owner.
     #[must_use]
-    pub fn lack_hellos(&self) -> bool {
-        !self.is_starting() && self.lack_key || self.are_hellos_dropped()
+    pub fn cannot_rely_on_hellos(&self) -> bool {
+        !self.is_starting() && self.lacks_common_key || self.misses_hellos_of_running_nodes()
     }
 
     /// True if an offer of this node may never reach the next owner.
     ///
-    /// [`Members::lack_hellos`] alone is also true while the only other speaker pauses. That speaker reads the offer
+    /// [`Members::cannot_rely_on_hellos`] alone is also true while the only other speaker pauses. That speaker reads the offer
     /// when it runs again, but it would wait 20 s after a withdrawal.
     #[must_use]
     pub fn may_miss_offers(&self) -> bool {
-        self.lack_hellos() && (self.lack_key || self.heard().next().is_none())
+        self.cannot_rely_on_hellos() && (self.lacks_common_key || self.reachable().next().is_none())
     }
 
     /// True if the LAN seems to drop hellos.
@@ -487,9 +491,9 @@ impl Members {
     /// Speaker objects show other speakers on it, and no hello arrives. The kernel of a silent node answers, or this
     /// node has heard no speaker yet.
     #[must_use]
-    pub fn are_hellos_dropped(&self) -> bool {
+    pub fn misses_hellos_of_running_nodes(&self) -> bool {
         let is_any_heard = self.watched().any(|member| member.liveness.has_recent_hello(self.awake));
-        if is_any_heard || self.is_starting() || self.lack_key || self.expected_alive().next().is_none() {
+        if is_any_heard || self.is_starting() || self.lacks_common_key || self.expected_alive().next().is_none() {
             return false;
         }
         let mut known = self.expected_alive().filter_map(|other| self.last_interface_of(&other.node)).peekable();
@@ -510,7 +514,7 @@ impl Members {
 
     /// The nodes that were heard on this LAN, and are dead or deaf here now. None if hellos cannot show that.
     pub fn failed(&self) -> impl Iterator<Item = &NodeName> {
-        let lacks_hellos = self.lack_hellos();
+        let lacks_hellos = self.cannot_rely_on_hellos();
         let not_ready =
             self.all.values().filter(move |member| !lacks_hellos && member.sequence > 0 && !member.is_ready());
         not_ready.map(|member| &member.node).filter(|node| !self.interfaces_of(node).any(Member::is_ready))
@@ -530,11 +534,13 @@ impl Members {
 
     /// The interface of `node` that was heard last. Another one may not exist any more.
     fn last_interface_of(&self, node: &NodeName) -> Option<&Member> {
-        self.interfaces_of(node).filter(|member| member.sequence > 0).min_by_key(|member| member.silent(self.awake))
+        self.interfaces_of(node)
+            .filter(|member| member.sequence > 0)
+            .min_by_key(|member| member.time_since_hello(self.awake))
     }
 
     /// The nodes whose speakers are alive, except those that only other nodes hear.
-    pub fn heard(&self) -> impl Iterator<Item = &NodeName> {
+    pub fn reachable(&self) -> impl Iterator<Item = &NodeName> {
         let heard = self.all.values().filter(|member| !member.is_gone && !self.unreachable.contains(&member.id));
         heard.map(|member| &member.node)
     }
@@ -547,7 +553,7 @@ impl Members {
             (&member.node, LostHellos { last_hello: member.sequence, is_dead })
         });
 
-        let should_hear_all = !self.is_starting() && !self.lack_hellos();
+        let should_hear_all = !self.is_starting() && !self.cannot_rely_on_hellos();
         let senders = self.expected.iter().filter(move |other| should_hear_all && other.sends_hellos);
         let never_heard = senders.filter(|other| self.last_interface_of(&other.node).is_none());
         once_heard.chain(never_heard.map(|other| (&other.node, LostHellos { last_hello: 0, is_dead: false })))
@@ -579,7 +585,7 @@ impl Members {
 
     /// True if no expected hello of `node` is missing.
     #[must_use]
-    pub fn is_heard(&self, node: &NodeName) -> bool {
+    pub fn is_on_time(&self, node: &NodeName) -> bool {
         self.interfaces_of(node).any(|member| !member.is_silent(self.awake))
     }
 
@@ -618,7 +624,7 @@ impl Members {
 
     /// True if the hellos of `node` say that it hears no host.
     pub(crate) fn is_deaf_node(&self, node: &NodeName) -> bool {
-        self.is_heard(node) && !self.interfaces_of(node).any(Member::is_ready)
+        self.is_on_time(node) && !self.interfaces_of(node).any(Member::is_ready)
     }
 
     /// Why `node` does not own this vip any more. `is_offered`: the node did not withdraw the vip.
@@ -715,12 +721,12 @@ mod tests {
         }
 
         hear(&mut members, "new", 1, part(0, 1));
-        assert!(!members.is_heard(&"new".into()));
+        assert!(!members.is_on_time(&"new".into()));
 
         let last_hello = Hello { node: "n0".into(), interface: 1, state: State::Leaving, ..Hello::example() };
         members.hear(last_hello.sender(), &last_hello, 0);
         hear(&mut members, "new", 1, part(0, 1));
-        assert!(members.is_heard(&"new".into()));
+        assert!(members.is_on_time(&"new".into()));
     }
 
     #[test]
@@ -729,7 +735,7 @@ mod tests {
 
         for interface in (1..).take(MAX_INTERFACES + 1) {
             hear(&mut members, "n0", interface, part(0, 1));
-            assert!(members.is_heard(&"n0".into()), "interface {interface}");
+            assert!(members.is_on_time(&"n0".into()), "interface {interface}");
             assert_eq!(members.lost().next(), None, "interface {interface}");
 
             wait_until_all_are_dead(&mut members);

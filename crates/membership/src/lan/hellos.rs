@@ -3,7 +3,7 @@
 use ironlb_model::{LinkQuality, MacAddr, Timestamp};
 
 use super::Lan;
-use crate::failure_detector::member::Heard;
+use crate::failure_detector::member::HelloEffect;
 use crate::io::Output;
 use crate::requests::{Need, Unicast};
 use crate::sender::{Content, Urgency};
@@ -19,13 +19,13 @@ impl Lan {
             Observation { kind: ObservationKind::Addressed, member: id, mac: hello.mac, sequence: hello.sequence };
         let was_late = self.members.get(id).is_some_and(|member| member.liveness.is_late(self.members.awake()));
         let has_turned_bad = hello.link != LinkQuality::Good && self.members.is_watched_with_good_link(id);
-        let (heard, notice) = self.members.hear(id, hello, self.sender.sequence);
+        let (effect, notice) = self.members.hear(id, hello, self.sender.sequence);
         self.outputs.extend(notice.map(Output::Notice));
 
-        match heard {
-            Heard::Nothing => {}
-            Heard::Old => self.requests.request(sender),
-            Heard::Alive | Heard::Health | Heard::Change => {
+        match effect {
+            HelloEffect::Ignored => {}
+            HelloEffect::Old => self.requests.request(sender),
+            HelloEffect::SignOfLife | HelloEffect::NewHealth | HelloEffect::NewState => {
                 let mut own_observations = hello.observations_about(self.members.own_id());
                 if was_late
                     || own_observations
@@ -36,7 +36,7 @@ impl Lan {
                 if has_turned_bad {
                     self.own_link.note_bad_link(self.members.awake());
                 }
-                self.read_claims(hello, heard);
+                self.read_claims(hello, effect);
                 self.read_observations(id, hello);
                 self.follow_up(sender, hello);
             }
@@ -53,13 +53,13 @@ impl Lan {
         }
     }
 
-    fn read_claims(&mut self, hello: &Hello, heard: Heard) {
+    fn read_claims(&mut self, hello: &Hello, effect: HelloEffect) {
         for (vip, claim) in &hello.part.claims {
             self.owners.epochs.record(*vip, claim.epoch);
         }
-        if heard == Heard::Change {
+        if effect == HelloEffect::NewState {
             self.compare_claims();
-        } else if heard == Heard::Health {
+        } else if effect == HelloEffect::NewHealth {
             self.outputs.push_back(Output::Changed);
         }
     }

@@ -32,7 +32,7 @@ impl AnswerCheck {
     /// Tests exactly these vips from now on.
     pub(crate) fn set_vips(&mut self, mut vips: BTreeSet<IpAddr>, prober: &mut Prober) {
         self.faults.retain(|vip, _| vips.contains(vip));
-        prober.retain(Purpose::Test, |vip| vips.contains(vip));
+        prober.retain(Purpose::AnswerCheck, |vip| vips.contains(vip));
         self.queue.retain(|(_, vip)| vips.remove(vip));
 
         let now = prober.now();
@@ -47,7 +47,9 @@ impl AnswerCheck {
             && due_at <= now
         {
             let is_enough = |answers: &Answers| self.is_failing || answers.hosts.len() == 1;
-            let Some(Answers { hosts, .. }) = prober.probe(Purpose::Test, vip, is_enough) else { return has_changed };
+            let Some(Answers { hosts, .. }) = prober.run_periodic_series(Purpose::AnswerCheck, vip, is_enough) else {
+                return has_changed;
+            };
 
             self.is_failing = hosts.len() != 1;
             let before = if self.is_failing { self.faults.insert(vip, hosts) } else { self.faults.remove(&vip) };

@@ -151,7 +151,7 @@ impl Claimer {
     }
 
     fn due_vips(&self, members: &Members, owners: &Owners) -> Vec<DueVip> {
-        let lacks_hellos = members.lack_hellos();
+        let lacks_hellos = members.cannot_rely_on_hellos();
         let mut due = Vec::new();
         for (&vip, &since) in &self.free {
             // Without hellos, the answers of other nodes show the owner.
@@ -167,10 +167,10 @@ impl Claimer {
     /// Continues the probes of a free vip. Returns true if they have ended and this node may claim the vip.
     fn probe(&mut self, vip: IpAddr, members: &Members, prober: &mut Prober, outputs: &mut VecDeque<Output>) -> bool {
         let is_new = self.new.contains(&vip);
-        let Some(answers) = prober.probe_before_claim(vip, is_new) else { return false };
+        let Some(answers) = prober.run_claim_series(vip, is_new) else { return false };
 
         // The kernel of a node can answer for every vip. So its answer counts only if there are no hellos.
-        if !answers.nodes.is_empty() && members.lack_hellos() {
+        if !answers.nodes.is_empty() && members.cannot_rely_on_hellos() {
             self.poll(vip, answers.nodes.first().copied(), members.awake());
             return false;
         }

@@ -64,7 +64,7 @@ impl Conflicts {
 
         for (due_at, vip) in running {
             let Some(conflict) = self.all.get_mut(&vip) else { continue };
-            let Some(is_used) = prober.probe_conflict(vip, conflict.host) else { continue };
+            let Some(is_used) = prober.run_conflict_series(vip, conflict.host) else { continue };
             self.queue.remove(&(due_at, vip));
             if !is_used {
                 self.all.remove(&vip);

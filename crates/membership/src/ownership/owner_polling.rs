@@ -35,7 +35,8 @@ impl OwnerPolling {
                 self.current = self.choose_next_vip();
             }
             let Some(vip) = self.current else { return free };
-            let Some(answers) = prober.probe(Purpose::Poll, vip, |answers| !answers.nodes.is_empty()) else {
+            let Some(answers) = prober.run_periodic_series(Purpose::Poll, vip, |answers| !answers.nodes.is_empty())
+            else {
                 return free;
             };
             self.current = None;

@@ -155,7 +155,7 @@ impl Owners {
         let mut ended = Vec::new();
         for (vip, claim) in self.own.claims().filter(|(_, claim)| claim.is_offered) {
             let has_ended = match self.others.get(&vip) {
-                Some((_, new_owner)) => members.is_heard(new_owner),
+                Some((_, new_owner)) => members.is_on_time(new_owner),
                 None => members.offers_of(vip).any(|offer| wins(vip, offer, (claim.epoch, &self.node))),
             };
             if has_ended {

@@ -84,7 +84,7 @@ impl Speaker {
     fn hears_all_speakers(&self, interface: &InterfaceName, snapshot: &Snapshot) -> bool {
         let Some(lan) = self.lans.get(interface) else { return false };
         // Without a subnet, the reports cannot prove that this node is alone on the LAN.
-        let may_be_isolated = self.subnets(interface).is_empty() && lan.members().heard().next().is_none();
+        let may_be_isolated = self.subnets(interface).is_empty() && lan.members().reachable().next().is_none();
         if lan.is_deaf() || may_be_isolated {
             return false;
         }
@@ -94,7 +94,7 @@ impl Speaker {
             return false;
         }
 
-        self.responders_on(interface, snapshot).all(|other| lan.members().is_heard(other))
+        self.responders_on(interface, snapshot).all(|other| lan.members().is_on_time(other))
     }
 
     /// True if the vip has a conflict or a failed answer check.

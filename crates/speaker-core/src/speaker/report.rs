@@ -122,7 +122,7 @@ impl Speaker {
         for (name, lan) in &self.lans {
             // A LAN outlives its deleted interface while it has claims. Other nodes must not wait for hellos from there.
             if self.interfaces.by_name.contains_key(name) {
-                hears.insert(name.clone(), lan.members().heard().cloned().collect());
+                hears.insert(name.clone(), lan.members().reachable().cloned().collect());
             }
         }
         hears
@@ -153,7 +153,7 @@ impl Speaker {
         for (name, lan) in &self.lans {
             let kind = if lan.members().are_unicast_hellos_dropped() {
                 MissingHellos::Unicast
-            } else if lan.members().are_hellos_dropped()
+            } else if lan.members().misses_hellos_of_running_nodes()
                 && self.snapshot.as_ref().is_some_and(|snapshot| self.has_sender_on(name, snapshot))
             {
                 MissingHellos::All

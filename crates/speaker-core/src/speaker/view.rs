@@ -125,7 +125,8 @@ impl Speaker {
     /// The nodes that are alive: by their hellos if they send them on a LAN of this node, or else by Kubernetes. During
     /// its start, a speaker has not heard all others.
     fn candidates(&self, snapshot: &Snapshot) -> BTreeSet<NodeName> {
-        let heard = self.lans.iter().filter(|(_, lan)| !lan.members().is_starting() && !lan.members().lack_hellos());
+        let heard =
+            self.lans.iter().filter(|(_, lan)| !lan.members().is_starting() && !lan.members().cannot_rely_on_hellos());
         let own: Vec<Prefix> = heard.flat_map(|(name, _)| self.subnets(name)).collect();
         let elsewhere =
             snapshot.speakers.values().filter(|report| snapshot.is_electable(&report.node) && !sends_on(report, &own));
