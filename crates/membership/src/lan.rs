@@ -397,7 +397,7 @@ impl Lan {
         for deadline in
             self.members.deadline().into_iter().chain(self.prober.deadline()).chain(self.own_link.deadline(awake))
         {
-            sleep = sleep.min(deadline.saturating_sub(awake));
+            sleep = sleep.min(deadline.since(awake));
         }
 
         let is_listening = self.members.is_starting() || self.now < self.listens_until;

@@ -224,7 +224,7 @@ impl Prober {
 
     /// Probes whether this node hears any host.
     pub(crate) fn probe_hosts(&mut self, addresses: impl Iterator<Item = IpAddr>, is_urgent: bool) {
-        let pause = if self.now < STARTUP_TIME && self.host_heard_at < STARTUP_TIME / 5 {
+        let pause = if self.now.since_start() < STARTUP_TIME && self.host_heard_at.since_start() < STARTUP_TIME / 5 {
             // A node that hears no host knows it when its start ends.
             STARTUP_TIME / 5
         } else if is_urgent || self.host_probes > 0 {
@@ -302,7 +302,7 @@ impl Prober {
 
     /// Probes the gateways and a silent node if no frame arrives. Without their answers, this node would count as deaf.
     pub(crate) fn probe_if_quiet(&mut self, target: KernelTarget<'_>) {
-        let quiet = self.now.saturating_sub(self.host_heard_at);
+        let quiet = self.now.since(self.host_heard_at);
         let pause = if quiet < DEAF_AFTER { QUIET_PROBE_INTERVAL } else { HOST_PROBE_INTERVAL };
         if quiet < QUIET_AFTER || self.now < self.hosts_probed_at + pause {
             return;
@@ -426,7 +426,7 @@ mod tests {
                 answering.for_each(|(host, _)| prober.hear(address, *host, false));
             }
             if let Some(answers) = answers {
-                assert_eq!(prober.now().saturating_sub(began), NEW_VIP_PROBE_TIME, "{hosts:?}");
+                assert_eq!(prober.now().since(began), NEW_VIP_PROBE_TIME, "{hosts:?}");
                 return answers.hosts.into_iter().collect();
             }
             prober.set_time(prober.now() + Duration::from_millis(25));

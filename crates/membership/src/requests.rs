@@ -103,7 +103,7 @@ impl Requests {
 
         let mut due = Vec::new();
         for awaited in self.awaited.values_mut().filter(|awaited| (awaited.next_at..awaited.until).contains(&now)) {
-            let waited = now.saturating_sub(awaited.since);
+            let waited = now.since(awaited.since);
             awaited.next_at = now + (waited / 10).clamp(SHORTEST_REQUEST_PAUSE, LONGEST_REQUEST_PAUSE);
             due.push(awaited.speaker);
         }

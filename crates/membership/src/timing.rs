@@ -1,6 +1,6 @@
 //! The numbers of the protocol.
 
-use std::ops::RangeInclusive;
+use std::ops::{Add, RangeInclusive, Sub};
 use std::time::Duration;
 
 /// A point on the second clock of a [`Lan`](crate::Lan): how long this process has run since it created the `Lan`.
@@ -8,7 +8,50 @@ use std::time::Duration;
 /// This clock skips most of a pause, such as a suspended process. The silence of other nodes is measured on it, because
 /// a process that did not run could not hear them. The right of this node to answer ends at a
 /// [`Timestamp`](ironlb_model::Timestamp) instead, because other nodes keep counting during the pause.
-pub(crate) type AwakeTime = Duration;
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(crate) struct AwakeTime(Duration);
+
+impl AwakeTime {
+    /// The creation of the `Lan`.
+    pub(crate) const ZERO: Self = Self(Duration::ZERO);
+
+    /// The time from `earlier` to this point. Zero if `earlier` is later.
+    pub(crate) fn since(self, earlier: Self) -> Duration {
+        self.0.saturating_sub(earlier.0)
+    }
+
+    /// The time from the creation of the `Lan` to this point.
+    pub(crate) fn since_start(self) -> Duration {
+        self.0
+    }
+
+    #[cfg(test)]
+    pub(crate) fn from_millis(millis: u64) -> Self {
+        Self(Duration::from_millis(millis))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn from_secs(seconds: u64) -> Self {
+        Self(Duration::from_secs(seconds))
+    }
+}
+
+impl Add<Duration> for AwakeTime {
+    type Output = Self;
+
+    fn add(self, length: Duration) -> Self {
+        Self(self.0.saturating_add(length))
+    }
+}
+
+impl Sub<Duration> for AwakeTime {
+    type Output = Self;
+
+    /// Stops at [`AwakeTime::ZERO`].
+    fn sub(self, length: Duration) -> Self {
+        Self(self.0.saturating_sub(length))
+    }
+}
 
 /// How often hellos are sent, and when a speaker counts as silent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -248,7 +248,7 @@ impl Liveness {
         let usual = if self.has_kernel {
             self.end_of(Timing::tolerated_silence)
         } else {
-            self.end_of(Timing::silence).saturating_sub(REFUTATION_TIME)
+            self.end_of(Timing::silence) - REFUTATION_TIME
         };
         usual.max(self.hello_at + self.backoff)
     }

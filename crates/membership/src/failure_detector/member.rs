@@ -218,7 +218,7 @@ impl Member {
 
     /// The time since its last hello.
     pub(crate) fn time_since_hello(&self, awake: AwakeTime) -> Duration {
-        awake.saturating_sub(self.liveness.hello_at)
+        awake.since(self.liveness.hello_at)
     }
 
     /// True if an expected hello is missing.

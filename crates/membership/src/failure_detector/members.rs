@@ -123,7 +123,7 @@ impl Members {
     /// This process has run for some time. Returns true if the start ends now.
     pub(crate) fn advance_time(&mut self, time: Duration) -> bool {
         let was_starting = self.is_starting();
-        self.awake += time;
+        self.awake = self.awake + time;
         was_starting && !self.is_starting()
     }
 
@@ -449,7 +449,7 @@ impl Members {
     /// True in the first second. Until then, some speakers may not have been heard.
     #[must_use]
     pub fn is_starting(&self) -> bool {
-        self.awake < STARTUP_TIME
+        self.awake.since_start() < STARTUP_TIME
     }
 
     /// True if other speakers should be on this LAN, and none is alive.
@@ -464,7 +464,7 @@ impl Members {
 
     /// True if no host was heard for [`DEAF_AFTER`], and at least one other speaker still counts as alive.
     pub(crate) fn has_lost_all_hosts(&self, prober: &Prober) -> bool {
-        let silent = self.awake.saturating_sub(prober.host_heard_at());
+        let silent = self.awake.since(prober.host_heard_at());
         let timeouts = self.watched().map(|member| member.liveness.silence());
         silent > DEAF_AFTER && timeouts.max().is_some_and(|longest| silent > longest)
     }

@@ -262,7 +262,7 @@ mod tests {
         let mut prober = Prober::default();
         link.note_bad_link(AwakeTime::ZERO);
         for probe in 1..=100 {
-            prober.set_time(LINK_PROBE_INTERVAL * probe);
+            prober.set_time(AwakeTime::ZERO + LINK_PROBE_INTERVAL * probe);
             prober.hear_any();
             link.run(members, None, &mut prober);
             for (address, mac) in prober.take_probes().addresses {

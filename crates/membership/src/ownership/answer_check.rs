@@ -80,7 +80,7 @@ impl AnswerCheck {
 fn next_turn(vip: IpAddr, period: Duration, now: AwakeTime) -> AwakeTime {
     let earliest = now + SHORTEST_CHECK_DELAY;
     let offset = SplitMix64::new(fnv(vip.to_string().bytes())).next_u64();
-    let since_last_turn = (earliest.as_millis() + u128::from(offset)) % period.as_millis();
+    let since_last_turn = (earliest.since_start().as_millis() + u128::from(offset)) % period.as_millis();
     earliest + period.saturating_sub(Duration::from_millis(u64::try_from(since_last_turn).unwrap_or_default()))
 }
 

@@ -156,7 +156,7 @@ impl Claimer {
         for (&vip, &since) in &self.free {
             // Without hellos, the answers of other nodes show the owner.
             let needs_probe = lacks_hellos || self.never_had_owner(vip, owners);
-            let free_for = members.awake().saturating_sub(since);
+            let free_for = members.awake().since(since);
             if self.wait_before_claim(vip, needs_probe, members, owners).is_some_and(|wait| free_for >= wait) {
                 due.push(DueVip { vip, free_for, needs_probe });
             }

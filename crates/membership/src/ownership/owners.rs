@@ -87,7 +87,7 @@ impl Owners {
         }
 
         let awake = members.awake();
-        self.yielded.retain(|_, at| awake.saturating_sub(*at) < STARTUP_TIME);
+        self.yielded.retain(|_, at| awake.since(*at) < STARTUP_TIME);
         for (vip, (_, node)) in before.into_iter().filter(|(vip, _)| !self.others.contains_key(vip)) {
             // Two nodes can yield to each other in the same moment. Then no node has withdrawn the vip.
             self.causes.insert(vip, members.cause(node, vip, self.yielded.contains_key(&vip)));
