@@ -119,7 +119,7 @@ impl OwnTable {
 /// mistake.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReceivedTable {
-    pub(crate) claims: BTreeMap<IpAddr, Claim>,
+    claims: BTreeMap<IpAddr, Claim>,
     was_complete: bool,
     /// The generation and the number of parts in the last hello.
     latest: (u32, u16),
@@ -158,6 +158,10 @@ impl ReceivedTable {
         let claims = self.parts.values().flatten().copied().collect();
         let before = std::mem::replace(&mut self.claims, claims);
         before != self.claims
+    }
+
+    pub(crate) fn claims(&self) -> &BTreeMap<IpAddr, Claim> {
+        &self.claims
     }
 
     pub(crate) fn is_complete(&self) -> bool {

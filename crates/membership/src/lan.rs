@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Candidacy, LinkQuality, MacAddr, NodeName, Timestamp, compare_preference};
+use ironlb_model::{LinkQuality, MacAddr, NodeName, Timestamp, compare_preference};
 
 use crate::failure_detector::members::Members;
 use crate::failure_detector::own_link::OwnLink;
@@ -14,12 +14,13 @@ use crate::io::{Config, Election, Expected, Link, Output};
 use crate::notice::Notice;
 use crate::ownership::answer_check::{AnswerCheck, SHORTEST_CHECK_DELAY};
 use crate::ownership::claimer::Claimer;
+use crate::ownership::other_claims;
 use crate::ownership::owners::Owners;
 use crate::prober::{Prober, Purpose};
 use crate::requests::Requests;
 use crate::sender::Sender;
 use crate::timing::{LEAVE_TIMEOUT, LONGEST_CALL_DELAY, TICK_INTERVAL};
-use crate::wire::claims::{Claim, Epoch};
+use crate::wire::claims::Epoch;
 use crate::wire::hello::State;
 use crate::wire::observation::MemberId;
 
@@ -65,7 +66,7 @@ impl Lan {
         Self {
             now,
             link: Link::default(),
-            members: Members::new(config.timing, sender.sequence),
+            members: Members::new(config.timing, sender.sequence()),
             owners: Owners::new(config.node),
             claimer: Claimer::default(),
             answer_check: AnswerCheck::default(),
@@ -88,16 +89,19 @@ impl Lan {
         self.advance_time(now);
         let comes_up = link.is_up && !self.link.is_up;
         let has_changed = link.is_up != self.link.is_up;
-        self.members.set_own_id(MemberId::new(&self.owners.node, link.index));
+        self.members.set_own_id(MemberId::new(self.owners.node(), link.index));
         self.link = link;
 
         if has_changed {
+            // The answer check needs a link.
             self.choose_tested_vips();
         }
         if comes_up {
+            // This node has missed all hellos meanwhile. So its view of the claims is old, and the silence of the other
+            // speakers proves nothing.
             self.request_claims();
             self.restart_silence();
-            // The kernel could not answer either, so other nodes may have taken the vips.
+            // If the link was down for longer than a hello allows answers, other nodes may have taken the vips.
             if let Some(silent) = self.sender.take_expired(self.now) {
                 self.listen_again(Notice::Late { silent });
             }
@@ -115,12 +119,11 @@ impl Lan {
         self.is_needed = is_needed;
         self.prober.set_lan_count(lans);
 
-        self.update_own_claims(&candidacies);
+        self.owners.follow_election(&candidacies, self.leaves_at.is_some(), &mut self.outputs);
         self.owners.end_offers(&self.members, &mut self.outputs);
-        self.owners.causes.retain(|vip, _| candidacies.contains_key(vip));
-        self.owners.epochs.retain(|vip| exists(vip) || self.owners.others.contains_key(&vip));
+        self.owners.forget_epochs(exists);
 
-        let ended_conflicts = self.claimer.conflicts.remove_if(&mut self.prober, |vip| !in_conflict.contains(vip));
+        let ended_conflicts = self.claimer.end_conflicts(&mut self.prober, |vip| !in_conflict.contains(vip));
         if !ended_conflicts.is_empty() {
             // The Eip may have another interface now, where the vip is free.
             self.outputs.push_back(Output::Changed);
@@ -131,22 +134,6 @@ impl Lan {
         self.run_due_steps();
     }
 
-    /// Withdraws the claims without a candidacy, and begins or ends offers.
-    fn update_own_claims(&mut self, candidacies: &BTreeMap<IpAddr, Candidacy>) {
-        let mut changes = Vec::new();
-        for (vip, claim) in self.owners.own.claims() {
-            let Some(candidacy) = candidacies.get(&vip) else {
-                changes.push((vip, None));
-                continue;
-            };
-            let is_offered = self.leaves_at.is_some() || *candidacy == Candidacy::HandsOver;
-            if is_offered != claim.is_offered {
-                changes.push((vip, Some(Claim { is_offered, ..claim })));
-            }
-        }
-        self.owners.change(changes, &mut self.outputs);
-    }
-
     /// Notes which other speakers should be on this LAN, as their Speaker objects say.
     pub fn expect(&mut self, others: Vec<Expected>) {
         self.members.expect(others);
@@ -154,7 +141,7 @@ impl Lan {
 
     /// Forgets the speakers for which `is_kept` is false.
     pub fn retain(&mut self, is_kept: impl Fn(&NodeName) -> bool) {
-        let has_changed = self.members.retain(|member| is_kept(&member.node));
+        let has_changed = self.members.retain(|member| is_kept(member.node()));
         if has_changed {
             self.compare_claims();
         }
@@ -168,11 +155,7 @@ impl Lan {
             self.listens_until = now + self.members.timing().listen();
         }
 
-        for (vip, epoch) in claims {
-            self.owners.epochs.record(*vip, *epoch);
-        }
-        let claims = claims.iter().map(|(vip, epoch)| (*vip, Some(Claim { epoch: *epoch, is_offered: false })));
-        self.owners.change(claims.collect(), &mut self.outputs);
+        self.owners.adopt(claims, &mut self.outputs);
         self.compare_claims();
         self.run_due_steps();
     }
@@ -194,9 +177,9 @@ impl Lan {
         self.advance_time(now);
         if self.owners.is_own(vip) {
             let is_unheard = self.members.cannot_rely_on_hellos() && !self.members.is_on_time(node);
-            if is_unheard && compare_preference(vip, node, &self.owners.node).is_gt() {
+            if is_unheard && compare_preference(vip, node, self.owners.node()).is_gt() {
                 self.owners.yield_to(node.clone(), vip, self.members.awake(), &mut self.outputs);
-                self.claimer.poll(vip, None, self.members.awake());
+                self.claimer.start_polling(vip, None, self.members.awake());
                 self.claimer.find_free(&self.owners, &mut self.prober);
             } else if is_unheard || (self.members.is_deaf_node(node) && !self.is_deaf()) {
                 self.outputs.push_back(Output::Announce([vip].into()));
@@ -214,8 +197,7 @@ impl Lan {
     pub fn leave(&mut self, now: Timestamp) {
         self.advance_time(now);
         self.leaves_at = Some(now + LEAVE_TIMEOUT);
-        let offered = self.owners.own.claims().map(|(vip, claim)| (vip, Some(Claim { is_offered: true, ..claim })));
-        self.owners.change(offered.collect(), &mut self.outputs);
+        self.owners.offer_all(&mut self.outputs);
         self.run_due_steps();
     }
 
@@ -245,7 +227,7 @@ impl Lan {
             return Some(next_step.max(self.now));
         }
         // Without a link, only the withdrawal of the remaining claims needs a call.
-        if self.owners.own.is_empty() { None } else { self.leaves_at }
+        if self.owners.own_table().is_empty() { None } else { self.leaves_at }
     }
 
     /// The other speakers.
@@ -272,7 +254,7 @@ impl Lan {
         if !self.link.is_up || self.now < self.listens_until {
             return None;
         }
-        self.sender.last_fast.map(|sent| sent.valid_until)
+        self.sender.valid_until()
     }
 
     /// The epoch of each claim of this node. None while it hears no host, because other nodes take its vips then.
@@ -281,7 +263,7 @@ impl Lan {
         if self.is_deaf() {
             return BTreeMap::new();
         }
-        self.owners.own.claims().map(|(vip, claim)| (vip, claim.epoch)).collect()
+        self.owners.own_table().claims().map(|(vip, claim)| (vip, claim.epoch)).collect()
     }
 
     /// True if this node hears no host, although other speakers should be there.
@@ -293,8 +275,8 @@ impl Lan {
     /// The other node that answers for the vip: it owns or offers the vip.
     #[must_use]
     pub fn other_responder(&self, vip: IpAddr) -> Option<&NodeName> {
-        let owner = self.owners.others.get(&vip).map(|(_, node)| node);
-        owner.or_else(|| self.members.offers_of(vip).next().map(|(_, node)| node))
+        let offering = || other_claims::offers_of(&self.members, vip).next().map(|(_, node)| node);
+        self.owners.other_owner(vip).or_else(offering)
     }
 
     /// The addresses that this node and the nodes that it has heard have on this LAN.
@@ -304,13 +286,13 @@ impl Lan {
 
     /// The new vips that a host outside the cluster uses, each with that host.
     pub fn used(&self) -> impl Iterator<Item = (IpAddr, MacAddr)> {
-        self.claimer.conflicts.hosts()
+        self.claimer.conflicts()
     }
 
     /// The vips of other nodes for which no host or several hosts answer, and the hosts that answer.
     #[must_use]
     pub fn wrong_answers(&self) -> &BTreeMap<IpAddr, BTreeSet<MacAddr>> {
-        &self.answer_check.faults
+        self.answer_check.faults()
     }
 
     /// What the hellos of this node say about its link.
@@ -330,13 +312,14 @@ impl Lan {
     /// It has no claim, and the link is down or the last hello said that it leaves.
     #[must_use]
     pub fn has_left(&self) -> bool {
-        self.is_leaving()
-            && (!self.link.is_up || self.sender.last_fast.is_some_and(|sent| sent.state == State::Leaving))
+        self.is_leaving() && (!self.link.is_up || self.sender.has_said_leaving())
     }
 }
 
 /// The steps around each input: `advance_time` before it, and `run_due_steps` after it.
 impl Lan {
+    /// Advances both clocks, and notices a pause of this process. A call that is much later than planned adds only
+    /// [`LONGEST_CALL_DELAY`] of its delay to the awake time (rule 2).
     fn advance_time(&mut self, now: Timestamp) {
         let ran = now.since(self.now).min(self.sleep + LONGEST_CALL_DELAY);
         let has_changed = self.members.advance_time(ran);
@@ -369,14 +352,14 @@ impl Lan {
 
     fn run_due_steps(&mut self) {
         if self.leaves_at.is_some_and(|at| at <= self.now) {
-            self.owners.change(self.owners.own().map(|vip| (vip, None)).collect(), &mut self.outputs);
+            self.owners.withdraw_all(&mut self.outputs);
         }
         if self.link.is_up && !self.has_backlog {
             self.test_own_link();
             self.review_members();
             self.owners.yield_after_wait(&self.members, &mut self.outputs);
             self.claim_free_vips();
-            self.claimer.conflicts.probe(&mut self.prober, &mut self.outputs);
+            self.claimer.probe_conflicts(&mut self.prober, &mut self.outputs);
             self.run_answer_check();
         }
 
@@ -432,6 +415,7 @@ impl Lan {
         }
     }
 
+    /// The first step for each frame: it shows that this node hears a host, and is no longer deaf.
     fn hear_any(&mut self, now: Timestamp) {
         self.advance_time(now);
         if self.members.has_lost_all_hosts(&self.prober) {
@@ -452,6 +436,7 @@ impl Lan {
         self.outputs.push_back(Output::Notice(notice));
     }
 
+    /// Counts the silence of the other speakers and of the whole LAN from now on.
     fn restart_silence(&mut self) {
         self.members.restart_silence();
         // A deaf node has old claims and cannot yield. If they became valid again, the new owners would yield instead.
@@ -460,10 +445,11 @@ impl Lan {
         }
     }
 
+    /// Finds the owners and the free vips again, after a change of the members or of their claims.
     fn compare_claims(&mut self) {
         self.owners.compare(&self.members, &mut self.outputs);
         // The owner has probed the vip before its claim.
-        let claimed = self.claimer.conflicts.remove_if(&mut self.prober, |vip| self.owners.others.contains_key(vip));
+        let claimed = self.claimer.end_conflicts(&mut self.prober, |vip| self.owners.other_owner(*vip).is_some());
         self.outputs.extend(claimed.into_iter().map(Output::NoLongerUsed));
         self.claimer.find_free(&self.owners, &mut self.prober);
         self.choose_tested_vips();
@@ -485,23 +471,19 @@ impl Lan {
             return;
         }
 
-        if !self.members.is_any_incomplete() && !self.requests.delays_claims(self.members.awake()) {
-            let before = self.owners.own.generation();
+        if !other_claims::are_incomplete(&self.members) && !self.requests.delays_claims(self.members.awake()) {
+            let before = self.owners.own_table().generation();
             self.claimer.claim(self.now, &self.members, &mut self.owners, &mut self.prober, &mut self.outputs);
-            if self.owners.own.generation() != before && self.members.has_bad_link() {
+            if self.owners.own_table().generation() != before && self.members.has_bad_link() {
                 self.own_link.note_inherited_vips(self.members.awake());
             }
         }
     }
 
+    /// The answer check covers the vips of the previous speaker in the hash ring (rule 10).
     fn choose_tested_vips(&mut self) {
-        let mut vips = BTreeSet::new();
-        if self.link.is_up
-            && let Some(tested) = self.members.tested()
-        {
-            let owned = self.owners.others.iter().filter(|(_, (_, owner))| *owner == tested.node);
-            vips.extend(owned.map(|(vip, _)| *vip));
-        }
+        let tested = if self.link.is_up { self.members.tested() } else { None };
+        let vips = tested.map(|owner| self.owners.owned_by(owner.node())).unwrap_or_default();
         self.answer_check.set_vips(vips, &mut self.prober);
     }
 
@@ -522,7 +504,7 @@ impl Lan {
     }
 
     fn is_leaving(&self) -> bool {
-        (!self.is_needed || self.leaves_at.is_some()) && self.owners.own.is_empty()
+        (!self.is_needed || self.leaves_at.is_some()) && self.owners.own_table().is_empty()
     }
 }
 

@@ -5,7 +5,8 @@
 //! decides which node should own a vip, and this crate decides when the node may answer. Crate `speaker-core` connects
 //! the two.
 //!
-//! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table.
+//! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table, and only through their
+//! methods.
 //!
 //! | file | decides |
 //! |---|---|
@@ -15,6 +16,7 @@
 //! | `ownership/answer_check.rs` | whether exactly one host answers for each vip of another node |
 //! | `failure_detector/own_link.rs` | whether the link of this node loses frames |
 //! | `ownership/owners.rs` | which node owns each vip, and when this node yields |
+//! | `ownership/other_claims.rs` | which claims and offers of other speakers count |
 //! | `requests.rs` | when a single speaker gets a request or a reply |
 //! | `failure_detector/members.rs` | which other speakers are alive |
 //! | `sender.rs` | when a hello is due, whether it is a broadcast, and until when this node may answer |

@@ -21,11 +21,11 @@ const UPDATE_REPEAT_DELAY: Duration = Duration::from_millis(25);
 const REQUEST_WINDOW_NANOS: u64 = 50_000_000;
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sent {
+struct Sent {
     at: Timestamp,
     /// The end of the answers that this hello allows.
-    pub(crate) valid_until: Timestamp,
-    pub(crate) state: State,
+    valid_until: Timestamp,
+    state: State,
 }
 
 /// Why a hello does not wait for its interval. Each value includes those before it.
@@ -79,15 +79,15 @@ pub(crate) struct Content {
 pub(crate) struct Sender {
     config: Config,
     /// The sequence number of the last hello.
-    pub(crate) sequence: u64,
+    sequence: u64,
     /// The sequence number of the last triggered update.
-    pub(crate) state_version: u64,
+    state_version: u64,
     /// The sequence number of the last request to all speakers.
     request_sequence: u64,
     published: Option<Published>,
     urgency: Urgency,
     /// The last fast hello, and the one before it.
-    pub(crate) last_fast: Option<Sent>,
+    last_fast: Option<Sent>,
     previous_fast: Option<Sent>,
     next_fast_at: Timestamp,
     repeat_at: Option<Timestamp>,
@@ -113,6 +113,27 @@ impl Sender {
         }
     }
 
+    /// The sequence number of the last hello.
+    pub(crate) fn sequence(&self) -> u64 {
+        self.sequence
+    }
+
+    /// True if a triggered update has followed the hello with this number. That refutes a suspicion which quotes it.
+    pub(crate) fn has_updated_since(&self, sequence: u64) -> bool {
+        sequence < self.state_version
+    }
+
+    /// The end of the answers that the last fast hello allows.
+    pub(crate) fn valid_until(&self) -> Option<Timestamp> {
+        self.last_fast.map(|sent| sent.valid_until)
+    }
+
+    /// True if the last fast hello said that this speaker leaves.
+    pub(crate) fn has_said_leaving(&self) -> bool {
+        self.last_fast.is_some_and(|sent| sent.state == State::Leaving)
+    }
+
+    /// Makes the next hello due at once.
     pub(crate) fn hurry(&mut self, urgency: Urgency) {
         self.urgency = self.urgency.max(urgency);
     }
@@ -158,6 +179,7 @@ impl Sender {
         Some(now.since(expired.at))
     }
 
+    /// The last hello did not leave, so only the one before it allows answers.
     pub(crate) fn on_send_failure(&mut self) {
         self.last_fast = self.previous_fast;
     }

@@ -28,8 +28,8 @@ pub(crate) type AllMembers = BTreeMap<MemberId, Member>;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct HashRing {
-    pub(crate) own: MemberId,
-    pub(crate) watched: BTreeSet<MemberId>,
+    own: MemberId,
+    watched: BTreeSet<MemberId>,
     /// The speakers that say that they watch this node, and until when they get its fast hellos.
     watchers: BTreeMap<MemberId, AwakeTime>,
     /// The last changes with their times, the newest first.
@@ -37,9 +37,31 @@ pub(crate) struct HashRing {
 }
 
 impl HashRing {
+    pub(crate) fn own_id(&self) -> MemberId {
+        self.own
+    }
+
+    pub(crate) fn set_own_id(&mut self, id: MemberId) {
+        self.own = id;
+    }
+
+    /// The speakers from which this node expects fast hellos.
+    pub(crate) fn watched<'m>(&self, all: &'m AllMembers) -> impl Iterator<Item = &'m Member> {
+        self.watched_ids().filter_map(|id| all.get(&id))
+    }
+
+    pub(crate) fn watched_ids(&self) -> impl Iterator<Item = MemberId> {
+        self.watched.iter().copied()
+    }
+
+    /// Stops watching the speakers that are no longer in `all`.
+    pub(crate) fn forget_removed(&mut self, all: &AllMembers) {
+        self.watched.retain(|id| all.contains_key(id));
+    }
+
     /// The living speakers, beginning after this one.
     fn living<'m>(&self, all: &'m AllMembers) -> impl DoubleEndedIterator<Item = &'m Member> + use<'m> {
-        all.range(self.own..).chain(all.range(..self.own)).map(|(_, member)| member).filter(|member| !member.is_gone)
+        all.range(self.own..).chain(all.range(..self.own)).map(|(_, member)| member).filter(|member| member.is_alive())
     }
 
     /// The ready speaker before this one.
@@ -49,22 +71,22 @@ impl HashRing {
 
     /// True if no ready speaker has a lower ID than this one.
     pub(crate) fn is_first(&self, all: &AllMembers) -> bool {
-        self.previous(all).is_none_or(|previous| previous.id > self.own)
+        self.previous(all).is_none_or(|previous| previous.id() > self.own)
     }
 
     /// Chooses the watched speakers. Returns true if one of them is new.
     pub(crate) fn choose(&mut self, all: &mut AllMembers, now: AwakeTime) -> bool {
         let mut chosen = nearest(self.living(all), now);
         chosen.extend(nearest(self.living(all).rev(), now));
-        let overdue = self.living(all).filter(|member| now >= member.liveness.overdue_at);
-        chosen.extend(overdue.take(MAX_OVERDUE).map(|member| member.id));
+        let overdue = self.living(all).filter(|member| member.liveness().is_overdue(now));
+        chosen.extend(overdue.take(MAX_OVERDUE).map(|member| member.id()));
 
         for id in chosen.symmetric_difference(&self.watched) {
             let Some(member) = all.get_mut(id) else { continue };
             if chosen.contains(id) {
-                member.liveness.start_watching(now);
+                member.start_watching(now);
             } else {
-                member.liveness.stop_watching();
+                member.stop_watching();
             }
         }
         let has_new = !chosen.is_subset(&self.watched);
@@ -85,6 +107,7 @@ impl HashRing {
         self.watchers.remove(&id);
     }
 
+    /// Makes the next hellos repeat this observation, so that it also travels by unicast.
     pub(crate) fn add_change(&mut self, change: Observation, now: AwakeTime) {
         self.changes.retain(|(older, _)| older.member != change.member || older.kind != change.kind);
         self.changes.push_front((change, now));
@@ -98,24 +121,24 @@ impl HashRing {
 
     /// The receivers of fast hellos.
     pub(crate) fn fast_receivers(&self, all: &AllMembers) -> BTreeSet<MacAddr> {
-        self.watched.iter().chain(self.watchers.keys()).filter_map(|id| Some(all.get(id)?.mac)).collect()
+        self.watched.iter().chain(self.watchers.keys()).filter_map(|id| Some(all.get(id)?.mac())).collect()
     }
 
     /// The observations for a hello, the most important first.
     pub(crate) fn observations(&self, all: &AllMembers, now: AwakeTime) -> impl Iterator<Item = Observation> {
-        let watched = self.watched.iter().filter_map(|id| all.get(id));
-        let of_watched = watched.map(move |member| member.observation(member.liveness.observation_kind(now)));
+        let of_watched =
+            self.watched(all).map(move |member| member.observation(member.liveness().observation_kind(now)));
         of_watched.chain(self.changes.iter().map(|(change, _)| *change))
     }
 }
 
-/// The speakers to watch in one direction.
+/// The speakers to watch in one direction: all up to the second one that is ready and not suspected.
 fn nearest<'m>(living: impl Iterator<Item = &'m Member>, now: AwakeTime) -> BTreeSet<MemberId> {
     let mut chosen = BTreeSet::new();
     let mut healthy = 0;
     for member in living.take(MAX_NEIGHBORS) {
-        chosen.insert(member.id);
-        if member.is_ready() && !member.liveness.is_suspected(now) {
+        chosen.insert(member.id());
+        if member.is_ready() && !member.liveness().is_suspected(now) {
             healthy += 1;
         }
         if healthy == NEIGHBORS {

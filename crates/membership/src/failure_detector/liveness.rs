@@ -59,15 +59,15 @@ pub(crate) struct Liveness {
     /// The setting in the speaker's hellos.
     timing: Timing,
     own_timing: Timing,
-    pub(crate) hello_at: AwakeTime,
+    hello_at: AwakeTime,
     /// The last hello that came late.
-    pub(crate) resumed_at: AwakeTime,
+    resumed_at: AwakeTime,
     /// The last hello, or the last observation that another node hears the speaker.
     sign_of_life_at: AwakeTime,
     /// From this time on, this node watches the speaker wherever it is in the hash ring.
-    pub(crate) overdue_at: AwakeTime,
+    overdue_at: AwakeTime,
     /// True if the kernel of the node has answered since the last hello.
-    pub(crate) has_kernel: bool,
+    has_kernel: bool,
     watch: Option<Watch>,
     /// The shortest silence before a suspicion. Each suspicion and each refutation is a broadcast.
     backoff: Duration,
@@ -79,6 +79,9 @@ pub(crate) struct Liveness {
 
 /// Inputs.
 impl Liveness {
+    /// Ends all suspicions and probes. `timing` is the setting in the hello, and `own_timing` that of this speaker.
+    ///
+    /// If this node had suspected the speaker, the suspicion was false, so the next one needs a longer silence.
     pub(crate) fn hear_hello(&mut self, now: AwakeTime, timing: Timing, own_timing: Timing) {
         let watch = self.watch.map(|watch| Watch { since: watch.since, ..Watch::default() });
         let resumed_at = if self.is_late(now) { now } else { self.resumed_at };
@@ -94,7 +97,7 @@ impl Liveness {
         self.hear_sign_of_life(now);
     }
 
-    /// The last hello came by unicast.
+    /// The last hello came by unicast, so fast hellos can arrive, and the back-off need not outlast the broadcasts.
     pub(crate) fn hear_unicast(&mut self) {
         self.backoff = self.backoff.min(SHORTEST_BACKOFF);
     }
@@ -102,6 +105,16 @@ impl Liveness {
     pub(crate) fn hear_sign_of_life(&mut self, now: AwakeTime) {
         self.sign_of_life_at = now;
         self.overdue_at = now + OVERDUE_AFTER;
+    }
+
+    /// Makes this node watch the speaker from this time on, unless a sign of life comes first.
+    pub(crate) fn expect_hello_by(&mut self, at: AwakeTime) {
+        self.overdue_at = at;
+    }
+
+    /// The node is running, although its speaker may not be.
+    pub(crate) fn hear_kernel(&mut self) {
+        self.has_kernel = true;
     }
 
     pub(crate) fn hear_suspicion(&mut self, now: AwakeTime, witness: MemberId) {
@@ -150,6 +163,8 @@ impl Liveness {
 
 /// State.
 impl Liveness {
+    /// True if two witnesses suspect the speaker and it has not refuted that in time, or if this node has waited long
+    /// enough as the only witness.
     pub(crate) fn is_dead(&self, now: AwakeTime, confidence: Confidence) -> bool {
         if self.has_recent_hello(now) {
             return false;
@@ -158,6 +173,7 @@ impl Liveness {
         is_confirmed || self.is_dead_for_single_witness(now, confidence)
     }
 
+    /// The table "A single witness" in `docs/design/membership.md` explains each wait.
     fn is_dead_for_single_witness(&self, now: AwakeTime, confidence: Confidence) -> bool {
         let Some(suspected_at) = self.suspected_at() else { return false };
         let is_contradicted =
@@ -197,6 +213,25 @@ impl Liveness {
         self.watch.is_some() && now >= self.late_at()
     }
 
+    /// True if no hello was late for this long. It does not look at the hello that is due now.
+    pub(crate) fn was_on_time_for(&self, length: Duration, now: AwakeTime) -> bool {
+        now >= self.resumed_at + length
+    }
+
+    /// True if there was no sign of life for so long that this node must watch the speaker itself.
+    pub(crate) fn is_overdue(&self, now: AwakeTime) -> bool {
+        now >= self.overdue_at
+    }
+
+    /// True if the kernel of the node has answered since the last hello.
+    pub(crate) fn has_kernel_answered(&self) -> bool {
+        self.has_kernel
+    }
+
+    pub(crate) fn last_hello_at(&self) -> AwakeTime {
+        self.hello_at
+    }
+
     /// True if this node suspects the speaker.
     pub(crate) fn is_suspected_locally(&self) -> bool {
         self.suspected_at().is_some()
@@ -219,7 +254,7 @@ impl Liveness {
 
     /// True if the hellos are late, and two probes in a row got no answer. Chosen: a good link can lose one, and
     /// even a link with 30 % loss seldom loses three.
-    pub(crate) fn was_unreachable(&self) -> bool {
+    pub(crate) fn has_missed_two_probes(&self) -> bool {
         self.watch.is_some_and(|watch| watch.probes.has_lost_two())
     }
 
@@ -244,6 +279,7 @@ impl Liveness {
         self.end_of(Timing::late_after)
     }
 
+    /// When this node suspects the speaker if no hello arrives. A speaker whose kernel answers has time to restart.
     fn suspect_at(&self) -> AwakeTime {
         let usual = if self.has_kernel {
             self.end_of(Timing::tolerated_silence)

@@ -1,15 +1,16 @@
 //! Another speaker on the LAN: which of its hellos are new, and what they say.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_model::{Health, LinkQuality, MacAddr, NodeName};
 
 use crate::claim_table::ReceivedTable;
-use crate::failure_detector::liveness::Liveness;
+use crate::failure_detector::liveness::{Confidence, Liveness};
 use crate::prober::{KernelTarget, Prober};
 use crate::timing::{AwakeTime, FIRST_PARTS_TIMEOUT, OVERDUE_AFTER, PARTS_TIMEOUT, Timing};
+use crate::wire::claims::Claim;
 use crate::wire::hello::{Hello, State, health_level};
 use crate::wire::observation::{MemberId, Observation, ObservationKind};
 
@@ -33,33 +34,35 @@ pub(crate) struct Receiver {
 /// Another speaker on the LAN.
 #[derive(Debug, Clone)]
 pub(crate) struct Member {
-    pub(crate) id: MemberId,
-    pub(crate) node: NodeName,
-    pub(crate) mac: MacAddr,
-    pub(crate) addresses: Vec<IpAddr>,
+    id: MemberId,
+    node: NodeName,
+    mac: MacAddr,
+    addresses: Vec<IpAddr>,
     incarnation: u64,
     /// The sequence number of its last hello, or 0.
-    pub(crate) sequence: u64,
+    sequence: u64,
     /// The sequence number of its last triggered update.
-    pub(crate) state_version: u64,
+    state_version: u64,
     /// Hellos up to this sequence number are old. A suspicion can show a later hello than this node has received.
-    pub(crate) old_up_to: u64,
+    old_up_to: u64,
     /// The sequence number of this node when the last hello arrived. A hello that quotes a higher one is newer.
     own_sequence: u64,
     next_challenge_at: AwakeTime,
     challenge_pause: Duration,
     health: Health,
-    pub(crate) link: LinkQuality,
+    link: LinkQuality,
+    /// False if its hellos say that it is deaf.
     hears: bool,
     /// Since when it says that it watches this node, and all its hellos are broadcasts.
     only_broadcasts_since: Option<AwakeTime>,
-    pub(crate) table: ReceivedTable,
+    table: ReceivedTable,
     /// Since when parts of a changed table are missing.
     incomplete_since: Option<AwakeTime>,
-    pub(crate) liveness: Liveness,
-    pub(crate) is_gone: bool,
+    liveness: Liveness,
+    /// True if the speaker is dead, has left, or has not been heard as a running speaker yet.
+    is_gone: bool,
     /// True if the speaker has said that it exits.
-    pub(crate) has_left: bool,
+    has_left: bool,
 }
 
 /// What a hello changed.
@@ -77,6 +80,7 @@ pub(crate) enum HelloEffect {
     NewState,
 }
 
+/// Inputs.
 impl Member {
     /// The sender of a hello, before that hello counts. `started` is the first sequence number of this node.
     pub(crate) fn new(hello: &Hello, started: u64) -> Self {
@@ -104,6 +108,7 @@ impl Member {
         }
     }
 
+    /// Takes the state and the claims of a hello of this speaker, unless the hello is a copy or is old.
     pub(crate) fn hear(&mut self, hello: &Hello, receiver: Receiver) -> HelloEffect {
         // A watcher gets each broadcast twice.
         if hello.sequence == self.sequence {
@@ -124,7 +129,7 @@ impl Member {
         match hello.state {
             State::Starting => {
                 // The node is alive, so the claims of its last speaker count for `RESTART_GRACE_PERIOD`.
-                self.liveness.has_kernel = true;
+                self.liveness.hear_kernel();
                 self.incarnation = hello.incarnation;
                 HelloEffect::SignOfLife
             }
@@ -138,6 +143,8 @@ impl Member {
         }
     }
 
+    /// True if the hello is no replay: its sequence number is higher than before, or it quotes a hello that this node
+    /// has sent after the last accepted one.
     fn is_new(&self, hello: &Hello, receiver: Receiver) -> bool {
         let mut quoted = hello.observations_about(receiver.id).map(|observation| observation.sequence);
         hello.sequence > self.old_up_to || quoted.any(|own| self.own_sequence < own && own <= receiver.sequence)
@@ -198,14 +205,153 @@ impl Member {
         }
     }
 
+    /// Takes what a third speaker says about this one. Returns true if that is a suspicion which it has not refuted.
+    pub(crate) fn hear_observation(&mut self, witness: MemberId, observation: Observation, awake: AwakeTime) -> bool {
+        if observation.kind == ObservationKind::Heard {
+            self.liveness.hear_sign_of_life(awake);
+            self.liveness.withdraw_suspicion(witness);
+        }
+
+        // A triggered update refutes each suspicion that quotes an earlier hello.
+        let is_suspected = observation.kind.is_suspicion() && observation.sequence >= self.state_version;
+        if is_suspected {
+            self.liveness.hear_suspicion(awake, witness);
+            self.old_up_to = self.old_up_to.max(observation.sequence);
+        }
+        is_suspected
+    }
+
+    /// A host has sent a frame from this address, which may be that of the node.
+    pub(crate) fn hear_host(&mut self, address: IpAddr, awake: AwakeTime) {
+        // Only late and dead nodes are probed. An earlier frame may be the last one before a death.
+        if self.addresses.contains(&address) && !self.is_on_time(awake) {
+            self.liveness.hear_kernel();
+        }
+    }
+
+    /// See [`Liveness::start_watching`].
+    pub(crate) fn start_watching(&mut self, awake: AwakeTime) {
+        self.liveness.start_watching(awake);
+    }
+
+    pub(crate) fn stop_watching(&mut self) {
+        self.liveness.stop_watching();
+    }
+
+    /// See [`Liveness::expect_hello_by`].
+    pub(crate) fn expect_hello_by(&mut self, at: AwakeTime) {
+        self.liveness.expect_hello_by(at);
+    }
+
     /// See [`Liveness::probe`].
     pub(crate) fn probe(&mut self, awake: AwakeTime, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
         self.liveness.probe(awake, KernelTarget { mac: self.mac, addresses: &self.addresses, gateways }, prober)
     }
 
+    /// Declares a suspected speaker dead if the witnesses suffice.
+    pub(crate) fn judge_suspicions(&mut self, awake: AwakeTime, confidence: Confidence) {
+        self.liveness.count_witnesses(awake);
+        self.is_gone |= self.liveness.is_dead(awake, confidence);
+    }
+
+    pub(crate) fn forget_claims(&mut self) {
+        self.table = ReceivedTable::default();
+    }
+}
+
+/// The questions in the table of [`Members`](crate::Members).
+impl Member {
+    /// True if the speaker is neither dead nor has left.
+    pub(crate) fn is_alive(&self) -> bool {
+        !self.is_gone
+    }
+
+    /// True if the speaker is alive, and this node misses none of its hellos.
+    pub(crate) fn is_on_time(&self, awake: AwakeTime) -> bool {
+        self.is_alive() && !self.liveness.is_late(awake)
+    }
+
+    /// True if the speaker is alive and not deaf, so its claims are valid.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.is_alive() && self.hears
+    }
+
+    /// True if the speaker answers for its claims now. A late one may have stopped (rule 6).
+    pub(crate) fn is_answering(&self, awake: AwakeTime) -> bool {
+        self.is_ready() && self.is_on_time(awake)
+    }
+}
+
+/// What its hellos have said.
+impl Member {
+    pub(crate) fn id(&self) -> MemberId {
+        self.id
+    }
+
+    pub(crate) fn node(&self) -> &NodeName {
+        &self.node
+    }
+
+    pub(crate) fn mac(&self) -> MacAddr {
+        self.mac
+    }
+
+    /// The addresses of the node on this LAN.
+    pub(crate) fn addresses(&self) -> &[IpAddr] {
+        &self.addresses
+    }
+
+    pub(crate) fn link(&self) -> LinkQuality {
+        self.link
+    }
+
+    /// True if the speaker has said that it exits.
+    pub(crate) fn has_left(&self) -> bool {
+        self.has_left
+    }
+
+    /// The sequence number of its last hello.
+    pub(crate) fn sequence(&self) -> u64 {
+        self.sequence
+    }
+
+    /// The sequence number of its last triggered update.
+    pub(crate) fn state_version(&self) -> u64 {
+        self.state_version
+    }
+
+    /// False if all its hellos so far seemed old.
+    pub(crate) fn was_ever_heard(&self) -> bool {
+        self.sequence > 0
+    }
+
+    pub(crate) fn liveness(&self) -> &Liveness {
+        &self.liveness
+    }
+
+    /// All its claims, also those that do not count.
+    pub(crate) fn claims(&self) -> &BTreeMap<IpAddr, Claim> {
+        self.table.claims()
+    }
+
+    /// The number of claims that this node keeps in memory for it.
+    pub(crate) fn stored_claims(&self) -> usize {
+        self.table.len()
+    }
+
+    /// What this node says about the speaker in a hello.
     pub(crate) fn observation(&self, kind: ObservationKind) -> Observation {
         let sequence = if kind == ObservationKind::Changed { self.state_version } else { self.sequence };
         Observation { kind, member: self.id, mac: self.mac, sequence }
+    }
+
+    /// True if the observation of a third speaker quotes a hello that this node has missed, and that matters: the
+    /// speaker is alive after all, or its state has changed.
+    pub(crate) fn has_missed_hello(&self, observation: Observation) -> bool {
+        if self.is_gone {
+            return observation.sequence > self.old_up_to;
+        }
+        observation.kind == ObservationKind::Changed && observation.sequence > self.sequence
     }
 
     /// The health now. The last hello can be seconds old.
@@ -216,35 +362,25 @@ impl Member {
         Health { stale_for: self.health.stale_for + self.time_since_hello(awake), ..self.health }
     }
 
-    /// The time since its last hello.
     pub(crate) fn time_since_hello(&self, awake: AwakeTime) -> Duration {
-        awake.since(self.liveness.hello_at)
-    }
-
-    /// True if an expected hello is missing.
-    pub(crate) fn is_silent(&self, awake: AwakeTime) -> bool {
-        self.is_gone || self.liveness.is_late(awake)
+        awake.since(self.liveness.last_hello_at())
     }
 
     /// True if its hellos have arrived without a pause for this long.
-    pub(crate) fn is_on_time_for(&self, time: Duration, awake: AwakeTime) -> bool {
-        !self.is_silent(awake) && awake >= self.liveness.resumed_at + time
+    pub(crate) fn is_on_time_for(&self, length: Duration, awake: AwakeTime) -> bool {
+        self.is_on_time(awake) && self.liveness.was_on_time_for(length, awake)
     }
 
     /// True if its broadcasts arrive, and its fast hellos do not.
     pub(crate) fn lacks_unicast(&self) -> bool {
-        !self.is_gone && self.only_broadcasts_since.is_some_and(|since| self.liveness.hello_at >= since + OVERDUE_AFTER)
+        let last_hello_at = self.liveness.last_hello_at();
+        self.is_alive() && self.only_broadcasts_since.is_some_and(|since| last_hello_at >= since + OVERDUE_AFTER)
     }
 
-    /// True if the node can own vips.
-    pub(crate) fn is_ready(&self) -> bool {
-        !self.is_gone && self.hears
-    }
-
-    /// True if this node waits for parts of its table.
+    /// True if this node waits for parts of its table of claims.
     ///
     /// A table that changes all the time is never complete. Then the old and the new claims count after some time.
-    pub(crate) fn is_incomplete(&self, awake: AwakeTime) -> bool {
+    pub(crate) fn awaits_parts(&self, awake: AwakeTime) -> bool {
         let limit = if self.table.was_complete() { PARTS_TIMEOUT } else { FIRST_PARTS_TIMEOUT };
         self.is_ready() && self.incomplete_since.is_some_and(|since| awake < since + limit)
     }
@@ -332,7 +468,7 @@ mod tests {
             let part = Part { count: 2, generation: *second, ..Part::default() };
             let receiver = at(u64::from(*second) * 1000);
             member.hear(&Hello { sequence: receiver.sequence, part, ..Hello::example() }, receiver);
-            !member.is_incomplete(receiver.awake)
+            !member.awaits_parts(receiver.awake)
         });
         assert_eq!(ends, Some(61), "a minute after the first hello");
     }

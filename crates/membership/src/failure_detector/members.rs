@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use ironlb_model::{Health, LinkQuality, LostHellos, MacAddr, NodeName};
 
-use crate::claim_table::{MAX_CLAIMS, ReceivedTable};
+use crate::claim_table::MAX_CLAIMS;
 use crate::failure_detector::hash_ring::{AllMembers, HashRing};
 use crate::failure_detector::liveness::Confidence;
 use crate::failure_detector::member::{HelloEffect, Member, Receiver};
 use crate::io::Expected;
-use crate::notice::{ClaimCause, Notice};
+use crate::notice::Notice;
 use crate::prober::{KernelTarget, Prober};
 use crate::sender::Urgency;
 use crate::timing::{AwakeTime, BROADCAST_PERIOD, DEAF_AFTER, SEARCH_PERIOD, SEARCH_TIME, STARTUP_TIME, Timing};
-use crate::wire::claims::{Claim, Epoch};
 use crate::wire::hello::{Hello, State};
 use crate::wire::observation::{MemberId, Observation, ObservationKind};
 
@@ -53,23 +52,39 @@ struct BeforeHello {
     state_version: u64,
     was_gone: bool,
     was_suspected_locally: bool,
-    was_unreachable: bool,
+    had_missed_two_probes: bool,
     had_lost_frames: bool,
 }
 
 impl BeforeHello {
     fn of(member: &Member) -> Self {
         Self {
-            state_version: member.state_version,
-            was_gone: member.is_gone,
-            was_suspected_locally: member.liveness.is_suspected_locally(),
-            was_unreachable: member.liveness.was_unreachable(),
-            had_lost_frames: member.liveness.has_lost_frames(),
+            state_version: member.state_version(),
+            was_gone: !member.is_alive(),
+            was_suspected_locally: member.liveness().is_suspected_locally(),
+            had_missed_two_probes: member.liveness().has_missed_two_probes(),
+            had_lost_frames: member.liveness().has_lost_frames(),
         }
     }
 }
 
 /// The other speakers on a LAN, by their hellos and by their Speaker objects.
+///
+/// Five questions about a speaker differ only if something is wrong with it:
+///
+/// | the speaker | alive | reachable | on time | ready | answering |
+/// |---|---|---|---|---|---|
+/// | sends its hellos as expected | yes | yes | yes | yes | yes |
+/// | is late: this node watches it, and has had no hello for 200 ms | yes | yes | no | yes | no |
+/// | is late, and no other node has confirmed the suspicion of this one for 1 s | yes | no | no | yes | no |
+/// | says that it is deaf | yes | yes | yes | no | no |
+/// | is dead, or has left | no | no | no | no | no |
+///
+/// - *Alive* decides whether a vip has lost its owner by a failure.
+/// - *Reachable* is for the report, which must not change with each short pause.
+/// - *On time* shows that a change of the speaker's claims would have arrived.
+/// - *Ready* makes its claims valid, and the node a candidate.
+/// - *Answering* shows that clients still get an answer for a vip that the speaker offers.
 #[derive(Debug, Clone, Default)]
 pub struct Members {
     /// The setting of this speaker.
@@ -110,7 +125,7 @@ impl Members {
     }
 
     pub(crate) fn set_own_id(&mut self, id: MemberId) {
-        self.hash_ring.own = id;
+        self.hash_ring.set_own_id(id);
     }
 
     /// Notes which other speakers should be on this LAN.
@@ -135,10 +150,10 @@ impl Members {
         }
         let member = self.all.entry(id).or_insert_with(|| Member::new(hello, self.started));
         let before = BeforeHello::of(member);
-        let other_claims = self.claims.saturating_sub(member.table.len());
+        let other_claims = self.claims.saturating_sub(member.stored_claims());
 
         let receiver = Receiver {
-            id: self.hash_ring.own,
+            id: self.hash_ring.own_id(),
             sequence: own_sequence,
             timing: self.timing,
             awake: self.awake,
@@ -149,7 +164,7 @@ impl Members {
             return (effect, None);
         }
 
-        self.claims = other_claims + member.table.len();
+        self.claims = other_claims + member.stored_claims();
         if effect == HelloEffect::NewState {
             self.next_choice_at = self.awake;
         }
@@ -166,7 +181,7 @@ impl Members {
     /// left.
     fn update_hash_ring(&mut self, id: MemberId, hello: &Hello, before: BeforeHello) -> Option<Notice> {
         let member = self.all.get(&id)?;
-        if member.is_gone {
+        if !member.is_alive() {
             if before.was_gone {
                 return None;
             }
@@ -192,14 +207,14 @@ impl Members {
         if before.was_gone {
             return Some(Notice::Joined { node: hello.node.clone() });
         }
-        before.was_unreachable.then(|| Notice::Interrupted { node: hello.node.clone() })
+        before.had_missed_two_probes.then(|| Notice::Interrupted { node: hello.node.clone() })
     }
 
     /// Forgets dead speakers if a limit is reached. Returns true if this speaker can be stored.
     fn make_room(&mut self, id: MemberId, node: &NodeName) -> bool {
         if self.claims >= MAX_CLAIMS {
-            for dead in self.all.values_mut().filter(|member| member.is_gone) {
-                dead.table = ReceivedTable::default();
+            for dead in self.all.values_mut().filter(|member| !member.is_alive()) {
+                dead.forget_claims();
             }
             self.count_claims();
         }
@@ -208,11 +223,11 @@ impl Members {
         }
 
         if self.all.len() >= MAX_MEMBERS {
-            self.retain(|member| !member.is_gone);
+            self.retain(|member| member.is_alive());
         }
         // An interface that is created again has another index.
         if self.interfaces_of(node).count() >= MAX_INTERFACES {
-            self.retain(|member| !member.is_gone || member.node != *node);
+            self.retain(|member| member.is_alive() || member.node() != node);
         }
         self.all.len() < MAX_MEMBERS && self.interfaces_of(node).count() < MAX_INTERFACES
     }
@@ -221,28 +236,22 @@ impl Members {
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&Member) -> bool) -> bool {
         let before = self.all.len();
         self.all.retain(|_, member| is_kept(member));
-        self.hash_ring.watched.retain(|id| self.all.contains_key(id));
+        self.hash_ring.forget_removed(&self.all);
         self.count_claims();
         self.all.len() != before
     }
 
     fn count_claims(&mut self) {
-        self.claims = self.all.values().map(|member| member.table.len()).sum();
+        self.claims = self.all.values().map(|member| member.stored_claims()).sum();
     }
 
     /// Takes an observation about a third speaker.
     pub(crate) fn hear_observation(&mut self, witness: MemberId, observation: Observation) {
-        let Some(member) = self.all.get_mut(&observation.member).filter(|member| !member.is_gone) else { return };
-        if observation.kind == ObservationKind::Heard {
-            member.liveness.hear_sign_of_life(self.awake);
-            member.liveness.withdraw_suspicion(witness);
-        }
-        if observation.kind.is_suspicion() && observation.sequence >= member.state_version {
-            member.liveness.hear_suspicion(self.awake, witness);
-            member.old_up_to = member.old_up_to.max(observation.sequence);
-            if self.suspects.insert(member.id) {
-                self.next_choice_at = self.awake;
-            }
+        let Some(member) = self.all.get_mut(&observation.member).filter(|member| member.is_alive()) else { return };
+        let is_suspected = member.hear_observation(witness, observation, self.awake);
+        if is_suspected && self.suspects.insert(observation.member) {
+            // A suspected speaker may have died together with its neighbors, so this node watches further ones.
+            self.next_choice_at = self.awake;
         }
     }
 
@@ -257,24 +266,23 @@ impl Members {
 
     /// A host has answered for this address.
     pub(crate) fn hear_host(&mut self, address: IpAddr) {
-        for member in self.all.values_mut().filter(|member| member.addresses.contains(&address)) {
-            // Only late and dead nodes are probed. An earlier frame may be the last one before a death.
-            member.liveness.has_kernel |= member.is_silent(self.awake);
-        }
+        self.all.values_mut().for_each(|member| member.hear_host(address, self.awake));
     }
 
     /// Counts the silence of the watched speakers from now on.
     pub(crate) fn restart_silence(&mut self) {
-        for member in self.all.values_mut().filter(|member| self.hash_ring.watched.contains(&member.id)) {
-            member.liveness.start_watching(self.awake);
+        for id in self.hash_ring.watched_ids() {
+            if let Some(member) = self.all.get_mut(&id) {
+                member.start_watching(self.awake);
+            }
         }
     }
 
     /// Expects a hello of each living speaker soon, because this node may have missed its death. Returns them.
     pub(crate) fn expect_replies(&mut self) -> Vec<Observation> {
         let mut living = Vec::new();
-        for member in self.all.values_mut().filter(|member| !member.is_gone) {
-            member.liveness.overdue_at = self.awake + OVERDUE_AFTER_REQUEST;
+        for member in self.all.values_mut().filter(|member| member.is_alive()) {
+            member.expect_hello_by(self.awake + OVERDUE_AFTER_REQUEST);
             living.push(member.observation(ObservationKind::Addressed));
         }
         living
@@ -292,8 +300,8 @@ impl Members {
             has_new_receiver |= self.hash_ring.choose(&mut self.all, self.awake);
         }
 
-        let unreachable = self.watched().filter(|member| member.liveness.is_missed_only_here(self.awake));
-        let unreachable = unreachable.map(|member| member.id).collect();
+        let unreachable = self.watched().filter(|member| member.liveness().is_missed_only_here(self.awake));
+        let unreachable = unreachable.map(|member| member.id()).collect();
         let has_changed = self.unreachable != unreachable;
         self.unreachable = unreachable;
 
@@ -308,18 +316,18 @@ impl Members {
     /// Returns true if this node suspects a further speaker.
     fn probe_watched(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
         let mut has_new_suspicion = false;
-        for id in &self.hash_ring.watched {
-            if let Some(member) = self.all.get_mut(id)
+        for id in self.hash_ring.watched_ids() {
+            if let Some(member) = self.all.get_mut(&id)
                 && member.probe(self.awake, gateways, prober)
             {
-                self.suspects.insert(*id);
+                self.suspects.insert(id);
                 has_new_suspicion = true;
             }
         }
 
-        let late = self.watched().filter(|member| member.liveness.is_late(self.awake));
-        if let Some(member) = late.max_by_key(|member| member.liveness.has_kernel) {
-            prober.probe_if_quiet(KernelTarget { mac: member.mac, addresses: &member.addresses, gateways });
+        let late = self.watched().filter(|member| member.liveness().is_late(self.awake));
+        if let Some(member) = late.max_by_key(|member| member.liveness().has_kernel_answered()) {
+            prober.probe_if_quiet(KernelTarget { mac: member.mac(), addresses: member.addresses(), gateways });
         }
         has_new_suspicion
     }
@@ -328,19 +336,18 @@ impl Members {
         let mut gone = Vec::new();
         for id in std::mem::take(&mut self.suspects) {
             let confidence = self.own_reliability_as_witness(id, is_link_proven);
-            let Some(member) = self.all.get_mut(&id).filter(|member| !member.is_gone) else { continue };
-            member.liveness.count_witnesses(self.awake);
+            let Some(member) = self.all.get_mut(&id).filter(|member| member.is_alive()) else { continue };
+            member.judge_suspicions(self.awake, confidence);
 
-            if member.liveness.is_dead(self.awake, confidence) {
-                member.is_gone = true;
+            if !member.is_alive() {
                 self.last_death_at = self.awake;
                 self.hash_ring.remove_watcher(id);
                 self.hash_ring.add_change(member.observation(ObservationKind::Dead), self.awake);
                 gone.push((
                     id,
-                    Notice::Gone { node: member.node.clone(), silent: member.time_since_hello(self.awake) },
+                    Notice::Gone { node: member.node().clone(), silent: member.time_since_hello(self.awake) },
                 ));
-            } else if member.liveness.witnesses() > 0 {
+            } else if member.liveness().witnesses() > 0 {
                 self.suspects.insert(id);
             }
         }
@@ -351,7 +358,7 @@ impl Members {
     /// hellos may be missing because of this node's own link.
     fn own_reliability_as_witness(&self, suspect: MemberId, is_link_proven: bool) -> Confidence {
         Confidence {
-            expects_witness: self.all.values().any(|member| member.is_ready() && member.id.node != suspect.node),
+            expects_witness: self.all.values().any(|member| member.is_ready() && member.id().node != suspect.node),
             loses_frames: self.awake < self.loses_frames_until,
             is_link_proven,
             is_heard: self.own_last_heard > self.own_last_suspected,
@@ -362,7 +369,7 @@ impl Members {
 /// What this speaker sends.
 impl Members {
     pub(crate) fn own_id(&self) -> MemberId {
-        self.hash_ring.own
+        self.hash_ring.own_id()
     }
 
     /// The receivers of fast hellos.
@@ -390,7 +397,7 @@ impl Members {
             return false;
         }
         let expected = self.expected.iter().filter(|other| other.sends_hellos).count();
-        let is_missing = |member: &Member| member.is_gone && !member.has_left && !self.is_alive(&member.node);
+        let is_missing = |member: &Member| !member.is_alive() && !member.has_left() && !self.is_alive(member.node());
         expected > self.all.len() || self.all.values().any(is_missing)
     }
 
@@ -401,14 +408,14 @@ impl Members {
 
     /// Two watched nodes, for the test of this node's link.
     pub(crate) fn nodes_to_probe(&self) -> Option<[(IpAddr, MacAddr); 2]> {
-        let mut nodes = self.watched().filter(|member| !member.is_gone && !member.addresses.is_empty());
+        let mut nodes = self.watched().filter(|member| member.is_alive() && !member.addresses().is_empty());
         let first = nodes.next()?;
-        let second = nodes.find(|member| member.node != first.node)?;
-        Some([(*first.addresses.first()?, first.mac), (*second.addresses.first()?, second.mac)])
+        let second = nodes.find(|member| member.node() != first.node())?;
+        Some([(*first.addresses().first()?, first.mac()), (*second.addresses().first()?, second.mac())])
     }
 
     pub(crate) fn is_watched_with_good_link(&self, id: MemberId) -> bool {
-        self.watched().any(|member| member.id == id && member.link == LinkQuality::Good)
+        self.watched().any(|member| member.id() == id && member.link() == LinkQuality::Good)
     }
 
     /// True if frames were lost recently, and only one other node is alive.
@@ -416,22 +423,24 @@ impl Members {
         self.awake < self.loses_frames_until && self.watched().next().is_some() && self.nodes_to_probe().is_none()
     }
 
+    /// True if the speaker is watched, and this node misses its hellos.
+    pub(crate) fn is_late(&self, id: MemberId) -> bool {
+        self.all.get(&id).is_some_and(|member| member.liveness().is_late(self.awake))
+    }
+
     /// True if the observation shows a hello that this node has missed, and that may have unknown claims.
     pub(crate) fn has_missed(&self, observation: Observation) -> bool {
         if !matches!(observation.kind, ObservationKind::Heard | ObservationKind::Late | ObservationKind::Changed) {
             return false;
         }
-        match self.all.get(&observation.member).filter(|member| member.sequence > 0) {
-            Some(member) if member.is_gone => observation.sequence > member.old_up_to,
-            Some(member) => observation.kind == ObservationKind::Changed && observation.sequence > member.sequence,
-            None => true,
-        }
+        let known = self.all.get(&observation.member).filter(|member| member.was_ever_heard());
+        known.is_none_or(|member| member.has_missed_hello(observation))
     }
 
     /// When [`Members::review`] has something to do.
     pub(crate) fn deadline(&self) -> Option<AwakeTime> {
         let suspects = self.suspects.iter().filter_map(|id| self.all.get(id));
-        self.watched().chain(suspects).filter_map(|member| member.liveness.deadline(self.awake)).min()
+        self.watched().chain(suspects).filter_map(|member| member.liveness().deadline(self.awake)).min()
     }
 }
 
@@ -454,7 +463,7 @@ impl Members {
 
     /// True if other speakers should be on this LAN, and none is alive.
     pub(crate) fn misses_all(&self) -> bool {
-        self.all.values().all(|member| member.is_gone) && self.expected_alive().next().is_some()
+        self.all.values().all(|member| !member.is_alive()) && self.expected_alive().next().is_some()
     }
 
     /// True if this node hears no host, although other speakers should be there.
@@ -465,13 +474,13 @@ impl Members {
     /// True if no host was heard for [`DEAF_AFTER`], and at least one other speaker still counts as alive.
     pub(crate) fn has_lost_all_hosts(&self, prober: &Prober) -> bool {
         let silent = self.awake.since(prober.host_heard_at());
-        let timeouts = self.watched().map(|member| member.liveness.silence());
+        let timeouts = self.watched().map(|member| member.liveness().silence());
         silent > DEAF_AFTER && timeouts.max().is_some_and(|longest| silent > longest)
     }
 
-    /// True if a speaker on this LAN cannot be heard, because hellos are dropped or a key is missing.
+    /// True if a running node on this LAN is not heard at this moment, or a key is missing.
     ///
-    /// Then the answers to probes show which vips have an owner.
+    /// Then only the answers to probes show which vips have an owner.
     #[must_use]
     pub fn cannot_rely_on_hellos(&self) -> bool {
         !self.is_starting() && self.lacks_common_key || self.misses_hellos_of_running_nodes()
@@ -479,25 +488,26 @@ impl Members {
 
     /// True if an offer of this node may never reach the next owner.
     ///
-    /// [`Members::cannot_rely_on_hellos`] alone is also true while the only other speaker pauses. That speaker reads the offer
-    /// when it runs again, but it would wait 20 s after a withdrawal.
+    /// [`Members::cannot_rely_on_hellos`] alone is also true while the only other speaker pauses. That speaker reads
+    /// the offer when it runs again, but it would wait 20 s after a withdrawal.
     #[must_use]
     pub fn may_miss_offers(&self) -> bool {
         self.cannot_rely_on_hellos() && (self.lacks_common_key || self.reachable().next().is_none())
     }
 
-    /// True if the LAN seems to drop hellos.
+    /// True if no hello has arrived in the last 200 ms, although other nodes on this LAN seem to run.
     ///
-    /// Speaker objects show other speakers on it, and no hello arrives. The kernel of a silent node answers, or this
-    /// node has heard no speaker yet.
+    /// They seem to run if Speaker objects show them, and a kernel answers or this node has never heard their speakers.
+    /// The LAN may drop hellos. But this is also true during each pause of the only other speaker, and always if no
+    /// other node of the subnet takes part in the LAN.
     #[must_use]
     pub fn misses_hellos_of_running_nodes(&self) -> bool {
-        let is_any_heard = self.watched().any(|member| member.liveness.has_recent_hello(self.awake));
+        let is_any_heard = self.watched().any(|member| member.liveness().has_recent_hello(self.awake));
         if is_any_heard || self.is_starting() || self.lacks_common_key || self.expected_alive().next().is_none() {
             return false;
         }
         let mut known = self.expected_alive().filter_map(|other| self.last_interface_of(&other.node)).peekable();
-        known.peek().is_none() || known.any(|member| member.liveness.has_kernel)
+        known.peek().is_none() || known.any(|member| member.liveness().has_kernel_answered())
     }
 
     /// True if the LAN passes the broadcast hellos of some speaker, and drops its unicast hellos.
@@ -508,16 +518,16 @@ impl Members {
 
     /// The nodes that can own vips, and whose links are not good.
     pub fn bad_links(&self) -> impl Iterator<Item = (&NodeName, LinkQuality)> {
-        let bad = self.all.values().filter(|member| member.is_ready() && member.link != LinkQuality::Good);
-        bad.map(|member| (&member.node, member.link))
+        let bad = self.all.values().filter(|member| member.is_ready() && member.link() != LinkQuality::Good);
+        bad.map(|member| (member.node(), member.link()))
     }
 
     /// The nodes that were heard on this LAN, and are dead or deaf here now. None if hellos cannot show that.
     pub fn failed(&self) -> impl Iterator<Item = &NodeName> {
         let lacks_hellos = self.cannot_rely_on_hellos();
         let not_ready =
-            self.all.values().filter(move |member| !lacks_hellos && member.sequence > 0 && !member.is_ready());
-        not_ready.map(|member| &member.node).filter(|node| !self.interfaces_of(node).any(Member::is_ready))
+            self.all.values().filter(move |member| !lacks_hellos && member.was_ever_heard() && !member.is_ready());
+        not_ready.map(|member| member.node()).filter(|node| !self.interfaces_of(node).any(Member::is_ready))
     }
 
     /// True if most other nodes have a bad link, and at least three. The fault is then in the LAN, and a few links look
@@ -529,28 +539,29 @@ impl Members {
 
     /// True if the link of another node is not good, or was not before its death.
     pub(crate) fn has_bad_link(&self) -> bool {
-        self.all.values().any(|member| member.link != LinkQuality::Good)
+        self.all.values().any(|member| member.link() != LinkQuality::Good)
     }
 
     /// The interface of `node` that was heard last. Another one may not exist any more.
     fn last_interface_of(&self, node: &NodeName) -> Option<&Member> {
         self.interfaces_of(node)
-            .filter(|member| member.sequence > 0)
+            .filter(|member| member.was_ever_heard())
             .min_by_key(|member| member.time_since_hello(self.awake))
     }
 
-    /// The nodes whose speakers are alive, except those that only other nodes hear.
+    /// The nodes whose speakers are alive, except those that only other nodes hear. It includes late speakers.
     pub fn reachable(&self) -> impl Iterator<Item = &NodeName> {
-        let heard = self.all.values().filter(|member| !member.is_gone && !self.unreachable.contains(&member.id));
-        heard.map(|member| &member.node)
+        let reachable =
+            self.all.values().filter(|member| member.is_alive() && !self.unreachable.contains(&member.id()));
+        reachable.map(|member| member.node())
     }
 
     /// The nodes whose speakers are dead or have exited. They may have done so before the start of this one.
     pub fn lost(&self) -> impl Iterator<Item = (&NodeName, LostHellos)> {
-        let gone = self.all.values().filter(|member| member.is_gone && !self.is_alive(&member.node));
-        let once_heard = gone.filter_map(|member| self.last_interface_of(&member.node)).map(|member| {
-            let is_dead = !member.has_left && !member.liveness.has_kernel;
-            (&member.node, LostHellos { last_hello: member.sequence, is_dead })
+        let gone = self.all.values().filter(|member| !member.is_alive() && !self.is_alive(member.node()));
+        let once_heard = gone.filter_map(|member| self.last_interface_of(member.node())).map(|member| {
+            let is_dead = !member.has_left() && !member.liveness().has_kernel_answered();
+            (member.node(), LostHellos { last_hello: member.sequence(), is_dead })
         });
 
         let should_hear_all = !self.is_starting() && !self.cannot_rely_on_hellos();
@@ -561,12 +572,12 @@ impl Members {
 
     /// The nodes that can own vips.
     pub fn ready(&self) -> impl Iterator<Item = (&NodeName, Health)> {
-        self.all.values().filter(|member| member.is_ready()).map(|member| (&member.node, member.health(self.awake)))
+        self.all.values().filter(|member| member.is_ready()).map(|member| (member.node(), member.health(self.awake)))
     }
 
     /// The addresses of all nodes that were heard, also of dead ones.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
-        self.all.values().flat_map(|member| member.addresses.iter().copied())
+        self.all.values().flat_map(|member| member.addresses().iter().copied())
     }
 
     /// The speaker whose vips this node tests.
@@ -579,47 +590,14 @@ impl Members {
     }
 
     /// True if the speaker of `node` was heard, and is not dead.
-    fn is_alive(&self, node: &NodeName) -> bool {
-        self.interfaces_of(node).any(|member| !member.is_gone)
+    pub(crate) fn is_alive(&self, node: &NodeName) -> bool {
+        self.interfaces_of(node).any(|member| member.is_alive())
     }
 
-    /// True if no expected hello of `node` is missing.
+    /// True if the speaker of `node` is alive, and this node misses none of its hellos.
     #[must_use]
     pub fn is_on_time(&self, node: &NodeName) -> bool {
-        self.interfaces_of(node).any(|member| !member.is_silent(self.awake))
-    }
-
-    /// True if a hello of `node` has arrived since this time, and all its claims are known.
-    pub(crate) fn has_confirmed_claims(&self, node: &NodeName, since: AwakeTime) -> bool {
-        self.interfaces_of(node).any(|member| member.liveness.hello_at >= since && !member.is_incomplete(self.awake))
-    }
-
-    /// True if this node waits for parts of some table.
-    pub(crate) fn is_any_incomplete(&self) -> bool {
-        self.all.values().any(|member| member.is_incomplete(self.awake))
-    }
-
-    /// The claims by which nodes own vips.
-    pub(crate) fn valid_claims(&self) -> impl Iterator<Item = (&NodeName, IpAddr, Claim)> {
-        self.all.values().filter(|member| member.is_ready()).flat_map(|member| {
-            let valid = member.table.claims.iter().filter(|(_, claim)| !claim.is_offered);
-            valid.map(|(vip, claim)| (&member.node, *vip, *claim))
-        })
-    }
-
-    /// True if `node` offers this vip and still answers for it. No node may own the vip.
-    pub(crate) fn offers(&self, node: &NodeName, vip: IpAddr) -> bool {
-        self.interfaces_of(node).any(|member| self.answers(member) && member.table.claims.contains_key(&vip))
-    }
-
-    /// The offered claims on this vip of all nodes whose hellos arrive. Call it only for vips without an owner.
-    pub(crate) fn offers_of(&self, vip: IpAddr) -> impl Iterator<Item = (Epoch, &NodeName)> {
-        let answering = self.all.values().filter(|member| self.answers(member));
-        answering.filter_map(move |member| Some((member.table.claims.get(&vip)?.epoch, &member.node)))
-    }
-
-    fn answers(&self, member: &Member) -> bool {
-        member.is_ready() && !member.is_silent(self.awake)
+        self.interfaces_of(node).any(|member| member.is_on_time(self.awake))
     }
 
     /// True if the hellos of `node` say that it hears no host.
@@ -627,31 +605,21 @@ impl Members {
         self.is_on_time(node) && !self.interfaces_of(node).any(Member::is_ready)
     }
 
-    /// Why `node` does not own this vip any more. `is_offered`: the node did not withdraw the vip.
-    pub(crate) fn cause(&self, node: NodeName, vip: IpAddr, is_offered: bool) -> ClaimCause {
-        if self.is_alive(&node) {
-            let offers = |member: &Member| !member.is_ready() || member.table.claims.contains_key(&vip);
-            if is_offered || self.interfaces_of(&node).any(offers) {
-                ClaimCause::HandedOver(node)
-            } else {
-                ClaimCause::Withdrawn(node)
-            }
-        } else if self.interfaces_of(&node).any(|member| member.has_left) {
-            ClaimCause::Ended(node)
-        } else {
-            ClaimCause::Dead(node)
-        }
-    }
-
     fn watched(&self) -> impl Iterator<Item = &Member> {
-        self.hash_ring.watched.iter().filter_map(|id| self.all.get(id))
+        self.hash_ring.watched(&self.all)
     }
 
     fn expected_alive(&self) -> impl Iterator<Item = &Expected> {
         self.expected.iter().filter(|other| other.is_alive)
     }
 
-    fn interfaces_of<'m>(&'m self, node: &NodeName) -> impl Iterator<Item = &'m Member> + use<'m> {
+    /// All speakers that were heard, also dead ones.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Member> {
+        self.all.values()
+    }
+
+    /// A node can have several interfaces on one LAN, and each is a member.
+    pub(crate) fn interfaces_of<'m>(&'m self, node: &NodeName) -> impl Iterator<Item = &'m Member> + use<'m> {
         let first = MemberId::new(node, 0);
         self.all.range(first..=MemberId { interface: u32::MAX, ..first }).map(|(_, member)| member)
     }
@@ -660,6 +628,8 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ownership::other_claims;
+    use crate::wire::claims::{Claim, Epoch};
     use crate::wire::hello::Part;
 
     fn hear(members: &mut Members, node: &str, interface: u32, part: Part) {
@@ -705,7 +675,7 @@ mod tests {
         // The limit must not last longer than these speakers.
         wait_until_all_are_dead(&mut members);
         hear(&mut members, "n6", 1, part(0, 1));
-        assert_eq!(members.valid_claims().count(), 100);
+        assert_eq!(other_claims::valid(&members).count(), 100);
 
         for generation in 2..1000 {
             hear(&mut members, "n6", 1, Part { generation: generation.into(), index: 0, ..part(generation, 2) });

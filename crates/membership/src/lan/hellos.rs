@@ -17,9 +17,9 @@ impl Lan {
         let id = hello.sender();
         let sender =
             Observation { kind: ObservationKind::Addressed, member: id, mac: hello.mac, sequence: hello.sequence };
-        let was_late = self.members.get(id).is_some_and(|member| member.liveness.is_late(self.members.awake()));
+        let was_late = self.members.is_late(id);
         let has_turned_bad = hello.link != LinkQuality::Good && self.members.is_watched_with_good_link(id);
-        let (effect, notice) = self.members.hear(id, hello, self.sender.sequence);
+        let (effect, notice) = self.members.hear(id, hello, self.sender.sequence());
         self.outputs.extend(notice.map(Output::Notice));
 
         match effect {
@@ -54,9 +54,7 @@ impl Lan {
     }
 
     fn read_claims(&mut self, hello: &Hello, effect: HelloEffect) {
-        for (vip, claim) in &hello.part.claims {
-            self.owners.epochs.record(*vip, claim.epoch);
-        }
+        self.owners.record_epochs(&hello.part);
         if effect == HelloEffect::NewState {
             self.compare_claims();
         } else if effect == HelloEffect::NewHealth {
@@ -81,12 +79,12 @@ impl Lan {
 
     fn read_own_observation(&mut self, observation: Observation) {
         // The observation quotes a forged hello.
-        if observation.sequence > self.sender.sequence {
+        if observation.sequence > self.sender.sequence() {
             return;
         }
         self.members.hear_own_observation(observation);
 
-        let must_refute = observation.kind.is_suspicion() && observation.sequence >= self.sender.state_version;
+        let must_refute = observation.kind.is_suspicion() && !self.sender.has_updated_since(observation.sequence);
         if must_refute && self.state() != State::Starting {
             self.sender.hurry(Urgency::TriggeredUpdate);
         }
@@ -110,12 +108,12 @@ impl Lan {
     /// Plans the next hellos to the sender of a new hello.
     fn follow_up(&mut self, sender: Observation, hello: &Hello) {
         if hello.is_request {
-            self.requests.reply(sender, self.owners.own.part_count());
+            self.requests.reply(sender, self.owners.own_table().part_count());
         }
 
         self.requests.stop_awaiting(sender.member);
         let awake = self.members.awake();
-        let is_incomplete = self.members.get(sender.member).is_some_and(|member| member.is_incomplete(awake));
+        let is_incomplete = self.members.get(sender.member).is_some_and(|member| member.awaits_parts(awake));
         if is_incomplete || self.owners.is_contested_by(&hello.node) {
             self.requests.await_hello(sender, Need::NextHello, awake);
         }
@@ -125,7 +123,13 @@ impl Lan {
     pub(super) fn send_hellos(&mut self) {
         let state = self.state();
         let quality = self.link_quality();
-        self.sender.trigger_update_if_changed(self.now, state, self.owners.own.generation(), &self.link, quality);
+        self.sender.trigger_update_if_changed(
+            self.now,
+            state,
+            self.owners.own_table().generation(),
+            &self.link,
+            quality,
+        );
         if self.now >= self.hello_due() {
             self.send_regular_hello(state);
         }
@@ -139,7 +143,7 @@ impl Lan {
                 is_request,
                 is_broadcast: false,
                 quality,
-                part: self.owners.own.part(part),
+                part: self.owners.own_table().part(part),
                 observations,
             };
             let hello = self.sender.hello(self.now, &self.link, content);
@@ -149,7 +153,7 @@ impl Lan {
 
     fn send_regular_hello(&mut self, state: State) {
         let period = self.members.broadcast_period();
-        let delivery = self.sender.take_due(self.now, state, self.owners.own.is_urgent(), period);
+        let delivery = self.sender.take_due(self.now, state, self.owners.own_table().is_urgent(), period);
         let mut receivers = Vec::new();
         if delivery.to_all {
             receivers.push(MacAddr::BROADCAST);
@@ -168,7 +172,7 @@ impl Lan {
             is_request: delivery.is_request,
             is_broadcast: delivery.to_all,
             quality: self.link_quality(),
-            part: self.owners.own.next_part(),
+            part: self.owners.next_part(),
             observations,
         };
         let hello = self.sender.hello(self.now, &self.link, content);
@@ -176,13 +180,13 @@ impl Lan {
     }
 
     pub(super) fn hello_due(&self) -> Timestamp {
-        self.sender.due(self.owners.own.is_urgent())
+        self.sender.due(self.owners.own_table().is_urgent())
     }
 
     fn state(&self) -> State {
         if self.is_leaving() {
             State::Leaving
-        } else if !self.claimer.has_election() && self.owners.own.is_new() {
+        } else if !self.claimer.has_election() && self.owners.own_table().is_new() {
             // This state shows no claims. A speaker that has adopted claims must show which of them it still has.
             State::Starting
         } else if self.is_deaf() {

@@ -2,6 +2,8 @@ mod rules;
 
 use std::time::Duration;
 
+use ironlb_model::Candidacy;
+
 use super::*;
 use crate::io::Probes;
 use crate::timing::Timing;

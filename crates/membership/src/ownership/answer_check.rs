@@ -24,19 +24,25 @@ pub(crate) struct AnswerCheck {
     queue: BTreeSet<(AwakeTime, IpAddr)>,
     /// True if the last vip had a fault, and the next one was waiting. Then one probe is enough to show a fault.
     is_failing: bool,
-    /// The vips for which not exactly one host answers, and the hosts that answer.
-    pub(crate) faults: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
+    faults: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
 }
 
 impl AnswerCheck {
     /// Tests exactly these vips from now on.
-    pub(crate) fn set_vips(&mut self, mut vips: BTreeSet<IpAddr>, prober: &mut Prober) {
+    pub(crate) fn set_vips(&mut self, vips: BTreeSet<IpAddr>, prober: &mut Prober) {
         self.faults.retain(|vip, _| vips.contains(vip));
         prober.retain(Purpose::AnswerCheck, |vip| vips.contains(vip));
-        self.queue.retain(|(_, vip)| vips.remove(vip));
+        self.queue.retain(|(_, vip)| vips.contains(vip));
 
-        let now = prober.now();
-        self.queue.extend(vips.iter().map(|new| (next_turn(*new, SHORT_CHECK_PERIOD, now), *new)));
+        let known: BTreeSet<IpAddr> = self.queue.iter().map(|(_, vip)| *vip).collect();
+        for new in vips.difference(&known) {
+            self.queue.insert((next_turn(*new, SHORT_CHECK_PERIOD, prober.now()), *new));
+        }
+    }
+
+    /// The vips for which not exactly one host answers, and the hosts that answer.
+    pub(crate) fn faults(&self) -> &BTreeMap<IpAddr, BTreeSet<MacAddr>> {
+        &self.faults
     }
 
     /// Continues the test. Returns true if the faults have changed.

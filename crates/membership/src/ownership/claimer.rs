@@ -10,6 +10,7 @@ use crate::failure_detector::members::Members;
 use crate::io::Output;
 use crate::notice::{ClaimCause, Notice};
 use crate::ownership::conflicts::Conflicts;
+use crate::ownership::other_claims;
 use crate::ownership::owner_polling::OwnerPolling;
 use crate::ownership::owners::Owners;
 use crate::prober::{MAX_PARALLEL_SERIES, NEW_VIP_PROBE_TIME, Prober, Purpose};
@@ -32,7 +33,7 @@ pub(crate) struct Claimer {
     backlog: usize,
     /// The vips that would be free, but a node answers the probes for them.
     polling: OwnerPolling,
-    pub(crate) conflicts: Conflicts,
+    conflicts: Conflicts,
 }
 
 /// A free vip that the candidates before this node have not claimed in time.
@@ -43,11 +44,27 @@ struct DueVip {
 }
 
 impl Claimer {
+    /// Takes the result of an election. Call [`Claimer::find_free`] next.
     pub(crate) fn elect(&mut self, candidacies: BTreeMap<IpAddr, Candidacy>, new: BTreeSet<IpAddr>, owners: &Owners) {
         let replaced = candidacies.iter().filter(|(_, candidacy)| matches!(candidacy, Candidacy::Replaces { .. }));
-        self.replaced = replaced.filter_map(|(vip, _)| Some((*vip, owners.others.get(vip)?.1.clone()))).collect();
+        self.replaced = replaced.filter_map(|(vip, _)| Some((*vip, owners.other_owner(*vip)?.clone()))).collect();
         self.candidacies = Some(candidacies);
         self.new = new;
+    }
+
+    /// The new vips that a host outside the cluster uses, each with that host.
+    pub(crate) fn conflicts(&self) -> impl Iterator<Item = (IpAddr, MacAddr)> {
+        self.conflicts.hosts()
+    }
+
+    /// See [`Conflicts::probe`].
+    pub(crate) fn probe_conflicts(&mut self, prober: &mut Prober, outputs: &mut VecDeque<Output>) {
+        self.conflicts.probe(prober, outputs);
+    }
+
+    /// Forgets the conflicts of the vips for which `has_ended` is true, and returns these vips.
+    pub(crate) fn end_conflicts(&mut self, prober: &mut Prober, has_ended: impl Fn(&IpAddr) -> bool) -> Vec<IpAddr> {
+        self.conflicts.remove_if(prober, has_ended)
     }
 
     pub(crate) fn has_election(&self) -> bool {
@@ -56,28 +73,39 @@ impl Claimer {
 
     /// True if no vip is free or polled.
     pub(crate) fn is_idle(&self) -> bool {
-        self.free.is_empty() && self.polling.vips.is_empty()
+        self.free.is_empty() && self.polling.is_empty()
     }
 
     /// Finds the free vips after a change of the election or of the owners.
     pub(crate) fn find_free(&mut self, owners: &Owners, prober: &mut Prober) {
-        self.free.extend(std::mem::take(&mut self.queued));
-        let mut free = BTreeMap::new();
-        for (vip, candidacy) in self.candidacies.iter().flatten() {
-            let other = owners.others.get(vip).filter(|(_, owner)| self.replaced.get(vip) != Some(owner));
-            if !owners.is_own(*vip) && other.is_none() && *candidacy != Candidacy::HandsOver {
-                free.insert(*vip, self.free.get(vip).copied().unwrap_or(prober.now()));
-            }
+        let mut free_before = std::mem::take(&mut self.free);
+        free_before.extend(self.queued.drain(..));
+
+        let claimable = self.claimable_vips(owners);
+        self.polling.retain(prober, |vip| claimable.contains(vip));
+        // A polled vip has an owner that answers, so it is not free.
+        for vip in claimable.into_iter().filter(|vip| !self.polling.contains(*vip)) {
+            self.free.insert(vip, free_before.get(&vip).copied().unwrap_or(prober.now()));
         }
 
-        // A polled vip has an owner that answers, so it is not free. Polling ends if this node cannot claim the vip.
-        self.polling.vips.retain(|vip, _| free.remove(vip).is_some());
-        self.free = free;
         self.queue_new_vips(owners);
         prober.retain(Purpose::Claim, |vip| self.free.contains_key(vip));
-        prober.retain(Purpose::Poll, |vip| self.polling.vips.contains_key(vip));
     }
 
+    /// The vips for which this node is a candidate, and which have no owner, or only one that this node replaces.
+    fn claimable_vips(&self, owners: &Owners) -> BTreeSet<IpAddr> {
+        let mut claimable = BTreeSet::new();
+        for (&vip, candidacy) in self.candidacies.iter().flatten() {
+            let stays_with_other = owners.other_owner(vip).is_some_and(|owner| self.replaced.get(&vip) != Some(owner));
+            if !owners.is_own(vip) && !stays_with_other && *candidacy != Candidacy::HandsOver {
+                claimable.insert(vip);
+            }
+        }
+        claimable
+    }
+
+    /// Moves the new vips that the prober has no room for from `free` to `queued`.
+    ///
     /// Each node begins with the vips for which it ranks first, so that the nodes probe different ones.
     fn queue_new_vips(&mut self, owners: &Owners) {
         let new = self.free.iter().filter(|(vip, _)| self.never_had_owner(**vip, owners));
@@ -92,22 +120,18 @@ impl Claimer {
     }
 
     fn never_had_owner(&self, vip: IpAddr, owners: &Owners) -> bool {
-        self.new.contains(&vip) && !owners.causes.contains_key(&vip)
+        self.new.contains(&vip) && owners.why_free(vip).is_none()
     }
 
     /// Leaves a vip to a node whose hellos do not arrive, for as long as that node answers.
-    pub(crate) fn poll(&mut self, vip: IpAddr, owner: Option<MacAddr>, awake: AwakeTime) {
+    pub(crate) fn start_polling(&mut self, vip: IpAddr, owner: Option<MacAddr>, awake: AwakeTime) {
         self.free.remove(&vip);
-        self.polling.vips.insert(vip, (awake, owner));
+        self.polling.add(vip, owner, awake);
     }
 
     /// Hellos show the owners again. Each polled vip without a claim is free since its last answer.
     pub(crate) fn stop_polling(&mut self, prober: &mut Prober) {
-        prober.retain(Purpose::Poll, |_| false);
-        let polling = std::mem::take(&mut self.polling);
-        for (vip, (answered_at, _)) in polling.vips {
-            self.free.insert(vip, answered_at);
-        }
+        self.free.extend(self.polling.stop(prober));
     }
 
     /// Claims each free vip whose wait and probes have ended.
@@ -137,19 +161,18 @@ impl Claimer {
             }
 
             self.free.remove(&vip);
-            let epoch = owners.epochs.next(vip);
-            owners.epochs.record(vip, epoch);
-            let replaced = owners.others.get(&vip).map(|(_, owner)| ClaimCause::Replaced(owner.clone()));
-            let cause = replaced.or(owners.causes.remove(&vip)).unwrap_or(ClaimCause::New);
+            let (epoch, cause) = owners.prepare_claim(vip);
             outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since: now - free_for }));
             claims.push((vip, Some(Claim { epoch, is_offered: false })));
         }
         owners.change(claims, outputs);
 
+        // Each vip that has left `free` makes room for the probes of a queued one.
         let room = free_before - self.free.len();
         self.free.extend(self.queued.drain(..room.min(self.queued.len())));
     }
 
+    /// The free vips for which this node has waited its turn.
     fn due_vips(&self, members: &Members, owners: &Owners) -> Vec<DueVip> {
         let lacks_hellos = members.cannot_rely_on_hellos();
         let mut due = Vec::new();
@@ -171,7 +194,7 @@ impl Claimer {
 
         // The kernel of a node can answer for every vip. So its answer counts only if there are no hellos.
         if !answers.nodes.is_empty() && members.cannot_rely_on_hellos() {
-            self.poll(vip, answers.nodes.first().copied(), members.awake());
+            self.start_polling(vip, answers.nodes.first().copied(), members.awake());
             return false;
         }
 
@@ -185,6 +208,7 @@ impl Claimer {
         true
     }
 
+    /// The place of this node among the candidates, from 0. The highest number if it is no candidate.
     fn rank(&self, vip: IpAddr) -> u32 {
         match self.candidacies.as_ref().and_then(|candidacies| candidacies.get(&vip)) {
             Some(Candidacy::Candidate { rank } | Candidacy::Replaces { rank } | Candidacy::LastResort { rank }) => {
@@ -198,7 +222,9 @@ impl Claimer {
     fn wait_before_claim(&self, vip: IpAddr, is_probed: bool, members: &Members, owners: &Owners) -> Option<Duration> {
         let (rank, mut wait) = match *self.candidacies.as_ref()?.get(&vip)? {
             Candidacy::Candidate { rank } | Candidacy::Replaces { rank } => (rank, Duration::ZERO),
-            Candidacy::LastResort { rank } if members.offers_of(vip).next().is_none() => (rank, LAST_RESORT_DELAY),
+            Candidacy::LastResort { rank } if other_claims::offers_of(members, vip).next().is_none() => {
+                (rank, LAST_RESORT_DELAY)
+            }
             Candidacy::LastResort { .. } | Candidacy::HandsOver => return None,
         };
 
@@ -210,12 +236,14 @@ impl Claimer {
         }
 
         // An owner that this node replaces still answers, like one that offers the vip.
-        if owners.others.contains_key(&vip) {
+        if owners.other_owner(vip).is_some() {
             return Some(wait + OFFER_CANDIDATE_DELAY * rank);
         }
-        wait += match owners.causes.get(&vip) {
+        wait += match owners.why_free(vip) {
             Some(ClaimCause::Withdrawn(_)) => WITHDRAWN_VIP_DELAY + CANDIDATE_DELAY * rank,
-            Some(ClaimCause::HandedOver(owner)) if members.offers(owner, vip) => OFFER_CANDIDATE_DELAY * rank,
+            Some(ClaimCause::HandedOver(owner)) if other_claims::is_offered_by(members, owner, vip) => {
+                OFFER_CANDIDATE_DELAY * rank
+            }
             _ => CANDIDATE_DELAY * rank,
         };
         Some(wait)

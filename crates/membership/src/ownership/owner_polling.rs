@@ -2,11 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use ironlb_model::MacAddr;
 
-use crate::prober::{HOST_PROBE_INTERVAL, Prober, Purpose};
+use crate::prober::{Prober, Purpose};
 use crate::timing::AwakeTime;
+
+/// An owner is dead if none of its vips has got an answer for this long after the first one was found free. Chosen: two
+/// further vips are probed in this time.
+const OWNER_DEAD_AFTER: Duration = Duration::from_secs(1);
 
 /// The MAC address of the node that has answered for a vip. `None` if this node has yielded the vip and not probed it
 /// yet.
@@ -15,7 +20,7 @@ type Owner = Option<MacAddr>;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OwnerPolling {
     /// The last answer for each vip.
-    pub(crate) vips: BTreeMap<IpAddr, (AwakeTime, Owner)>,
+    vips: BTreeMap<IpAddr, (AwakeTime, Owner)>,
     /// The vip that is probed now.
     current: Option<IpAddr>,
     /// Every second probe is for a vip of the next owner after this one, so the time to find a dead node does not grow
@@ -27,7 +32,34 @@ pub(crate) struct OwnerPolling {
 }
 
 impl OwnerPolling {
-    /// Continues the probes. Returns the vips for which no node answers. They are not polled any longer.
+    /// Begins to poll a vip whose owner has just answered or announced it.
+    pub(crate) fn add(&mut self, vip: IpAddr, owner: Owner, now: AwakeTime) {
+        self.vips.insert(vip, (now, owner));
+    }
+
+    pub(crate) fn contains(&self, vip: IpAddr) -> bool {
+        self.vips.contains_key(&vip)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.vips.is_empty()
+    }
+
+    /// Stops polling the vips for which `is_kept` is false.
+    pub(crate) fn retain(&mut self, prober: &mut Prober, is_kept: impl Fn(&IpAddr) -> bool) {
+        self.vips.retain(|vip, _| is_kept(vip));
+        prober.retain(Purpose::Poll, |vip| self.vips.contains_key(vip));
+    }
+
+    /// Stops all polling. Returns each vip with the time of its last answer.
+    pub(crate) fn stop(&mut self, prober: &mut Prober) -> impl Iterator<Item = (IpAddr, AwakeTime)> + use<> {
+        prober.retain(Purpose::Poll, |_| false);
+        std::mem::take(self).vips.into_iter().map(|(vip, (answered_at, _))| (vip, answered_at))
+    }
+
+    /// Continues the probes of the current vip, and goes on to the next one when they end.
+    ///
+    /// Returns the vips for which no node answers. They are not polled any longer.
     pub(crate) fn find_free(&mut self, prober: &mut Prober) -> Vec<IpAddr> {
         let mut free = Vec::new();
         loop {
@@ -57,7 +89,7 @@ impl OwnerPolling {
 
         // One silent vip may have been withdrawn, and a node that hears no host may be cut off.
         let (_, since) = *self.silent.get_or_insert((owner, prober.now()));
-        let is_owner_dead = prober.now() >= since + HOST_PROBE_INTERVAL && prober.host_heard_at() > since;
+        let is_owner_dead = prober.now() >= since + OWNER_DEAD_AFTER && prober.host_heard_at() > since;
         if is_owner_dead {
             released.extend(self.vips.extract_if(.., |_, (_, other)| *other == owner).map(|(vip, _)| vip));
         }

@@ -3,33 +3,35 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 
-use ironlb_model::NodeName;
+use ironlb_model::{Candidacy, NodeName};
 
 use crate::claim_table::{Epochs, OwnTable};
 use crate::failure_detector::members::Members;
 use crate::io::Output;
 use crate::notice::{ClaimCause, Notice};
+use crate::ownership::other_claims;
 use crate::timing::{AwakeTime, STARTUP_TIME};
 use crate::wire::claims::{Claim, Epoch, wins};
-use crate::wire::hello::room_for_claims;
+use crate::wire::hello::{Part, room_for_claims};
 
 /// The claims of all nodes on a LAN.
 #[derive(Debug, Clone, Default)]
 pub struct Owners {
     /// This node.
-    pub(crate) node: NodeName,
-    pub(crate) own: OwnTable,
+    node: NodeName,
+    own: OwnTable,
     /// The best claim of the other speakers on each vip.
-    pub(crate) others: BTreeMap<IpAddr, (Epoch, NodeName)>,
-    pub(crate) epochs: Epochs,
+    others: BTreeMap<IpAddr, (Epoch, NodeName)>,
+    epochs: Epochs,
     /// Why a vip has no owner.
-    pub(crate) causes: BTreeMap<IpAddr, ClaimCause>,
+    causes: BTreeMap<IpAddr, ClaimCause>,
     /// When this node yielded a vip in the last second.
     yielded: BTreeMap<IpAddr, AwakeTime>,
     /// Since when another speaker has a claim that loses to this node's.
     contested: BTreeMap<IpAddr, AwakeTime>,
 }
 
+/// State.
 impl Owners {
     pub(crate) fn new(node: NodeName) -> Self {
         Self { node, ..Self::default() }
@@ -53,6 +55,31 @@ impl Owners {
         self.own.get(vip).is_some()
     }
 
+    /// The name of this node.
+    pub(crate) fn node(&self) -> &NodeName {
+        &self.node
+    }
+
+    /// The claims of this node, as its hellos show them.
+    pub(crate) fn own_table(&self) -> &OwnTable {
+        &self.own
+    }
+
+    /// The other node with the best valid claim on this vip.
+    pub(crate) fn other_owner(&self, vip: IpAddr) -> Option<&NodeName> {
+        self.others.get(&vip).map(|(_, node)| node)
+    }
+
+    /// The vips on which this other node has the best claim.
+    pub(crate) fn owned_by(&self, node: &NodeName) -> BTreeSet<IpAddr> {
+        self.others.iter().filter(|(_, (_, owner))| owner == node).map(|(vip, _)| *vip).collect()
+    }
+
+    /// Why the last owner of this vip no longer has it. `None` if this node knows no earlier owner.
+    pub(crate) fn why_free(&self, vip: IpAddr) -> Option<&ClaimCause> {
+        self.causes.get(&vip)
+    }
+
     /// True if another node has a worse claim on some vip of this node.
     pub(crate) fn is_contested(&self) -> bool {
         !self.contested.is_empty()
@@ -60,6 +87,76 @@ impl Owners {
 
     pub(crate) fn is_contested_by(&self, node: &NodeName) -> bool {
         self.contested.keys().any(|vip| self.others.get(vip).is_some_and(|(_, other)| other == node))
+    }
+}
+
+/// Changes.
+impl Owners {
+    /// Goes on with the claims of the speaker that ran before on this node.
+    pub(crate) fn adopt(&mut self, claims: &BTreeMap<IpAddr, Epoch>, outputs: &mut VecDeque<Output>) {
+        for (vip, epoch) in claims {
+            self.epochs.record(*vip, *epoch);
+        }
+        let claims = claims.iter().map(|(vip, epoch)| (*vip, Some(Claim { epoch: *epoch, is_offered: false })));
+        self.change(claims.collect(), outputs);
+    }
+
+    /// Withdraws the claims without a candidacy, and begins or ends offers. A speaker that leaves offers all its vips.
+    pub(crate) fn follow_election(
+        &mut self,
+        candidacies: &BTreeMap<IpAddr, Candidacy>,
+        is_leaving: bool,
+        outputs: &mut VecDeque<Output>,
+    ) {
+        let mut changes = Vec::new();
+        for (vip, claim) in self.own.claims() {
+            let Some(candidacy) = candidacies.get(&vip) else {
+                changes.push((vip, None));
+                continue;
+            };
+            let is_offered = is_leaving || *candidacy == Candidacy::HandsOver;
+            if is_offered != claim.is_offered {
+                changes.push((vip, Some(Claim { is_offered, ..claim })));
+            }
+        }
+        self.change(changes, outputs);
+
+        // Without a candidacy, this node has seen the change that made the last owner withdraw the vip.
+        self.causes.retain(|vip, _| candidacies.contains_key(vip));
+    }
+
+    /// Forgets the epochs of the vips that no longer exist, and that no other node claims.
+    pub(crate) fn forget_epochs(&mut self, exists: impl Fn(IpAddr) -> bool) {
+        self.epochs.retain(|vip| exists(vip) || self.others.contains_key(&vip));
+    }
+
+    /// Notes the epochs in a hello, also those of invalid claims. The next claim of this node must win over all of them.
+    pub(crate) fn record_epochs(&mut self, part: &Part) {
+        for (vip, claim) in &part.claims {
+            self.epochs.record(*vip, claim.epoch);
+        }
+    }
+
+    /// The epoch for a new claim of this node, and why the node can make that claim. Call [`Owners::change`] next.
+    pub(crate) fn prepare_claim(&mut self, vip: IpAddr) -> (Epoch, ClaimCause) {
+        let epoch = self.epochs.next(vip);
+        self.epochs.record(vip, epoch);
+        let why_free = self.causes.remove(&vip).unwrap_or(ClaimCause::New);
+        (epoch, self.other_owner(vip).cloned().map_or(why_free, ClaimCause::Replaced))
+    }
+
+    pub(crate) fn offer_all(&mut self, outputs: &mut VecDeque<Output>) {
+        let offered = self.own.claims().map(|(vip, claim)| (vip, Some(Claim { is_offered: true, ..claim })));
+        self.change(offered.collect(), outputs);
+    }
+
+    pub(crate) fn withdraw_all(&mut self, outputs: &mut VecDeque<Output>) {
+        self.change(self.own().map(|vip| (vip, None)).collect(), outputs);
+    }
+
+    /// See [`OwnTable::next_part`].
+    pub(crate) fn next_part(&mut self) -> Part {
+        self.own.next_part()
     }
 
     /// Changes claims of this node. `None` removes one.
@@ -79,7 +176,7 @@ impl Owners {
     /// Finds the best claim of the other speakers on each vip, and why a vip has lost its owner.
     fn find_other_owners(&mut self, members: &Members) {
         let before = std::mem::take(&mut self.others);
-        for (node, vip, claim) in members.valid_claims() {
+        for (node, vip, claim) in other_claims::valid(members) {
             let best = self.others.entry(vip).or_insert_with(|| (claim.epoch, node.clone()));
             if wins(vip, (claim.epoch, node), (best.0, &best.1)) {
                 *best = (claim.epoch, node.clone());
@@ -90,7 +187,7 @@ impl Owners {
         self.yielded.retain(|_, at| awake.since(*at) < STARTUP_TIME);
         for (vip, (_, node)) in before.into_iter().filter(|(vip, _)| !self.others.contains_key(vip)) {
             // Two nodes can yield to each other in the same moment. Then no node has withdrawn the vip.
-            self.causes.insert(vip, members.cause(node, vip, self.yielded.contains_key(&vip)));
+            self.causes.insert(vip, other_claims::why_ended(members, node, vip, self.yielded.contains_key(&vip)));
         }
     }
 
@@ -134,7 +231,7 @@ impl Owners {
         for (vip, since) in &self.contested {
             let rival = self.others.get(vip).map(|(_, node)| node);
             if members.awake() >= *since + timing.silence()
-                && rival.is_none_or(|node| members.has_confirmed_claims(node, *since + timing.late_after()))
+                && rival.is_none_or(|node| other_claims::are_confirmed(members, node, *since + timing.late_after()))
             {
                 lost.push(*vip);
             }
@@ -156,7 +253,7 @@ impl Owners {
         for (vip, claim) in self.own.claims().filter(|(_, claim)| claim.is_offered) {
             let has_ended = match self.others.get(&vip) {
                 Some((_, new_owner)) => members.is_on_time(new_owner),
-                None => members.offers_of(vip).any(|offer| wins(vip, offer, (claim.epoch, &self.node))),
+                None => other_claims::offers_of(members, vip).any(|offer| wins(vip, offer, (claim.epoch, &self.node))),
             };
             if has_ended {
                 ended.push(vip);
@@ -165,6 +262,7 @@ impl Owners {
         self.give_up(ended, members, outputs);
     }
 
+    /// Drops the claims on these vips in favor of other nodes.
     fn give_up(&mut self, lost: Vec<IpAddr>, members: &Members, outputs: &mut VecDeque<Output>) {
         for vip in &lost {
             self.contested.remove(vip);

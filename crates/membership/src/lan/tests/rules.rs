@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use super::*;
+use crate::wire::claims::Claim;
 use crate::wire::hello::Part;
 use crate::wire::observation::{Observation, ObservationKind};
 
@@ -70,7 +71,7 @@ fn run(lan: &mut Lan, millis: u64, hellos: &[Hello]) -> Vec<Output> {
 fn only_a_suspicion_that_quotes_a_sent_hello_is_refuted() {
     for is_forged in [false, true] {
         let mut lan = owner();
-        let last_sent = lan.sender.sequence;
+        let last_sent = lan.sender.sequence();
         let quoted = if is_forged { u64::MAX } else { last_sent };
 
         let outputs = run(&mut lan, 100, &[observation_of_n2(ObservationKind::Missing, "n1", quoted)]);
