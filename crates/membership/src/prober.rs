@@ -1,4 +1,7 @@
 //! Sends and counts all ARP and NDP probes of one LAN.
+//!
+//! A *series* has up to three probes for one address. Its caller repeats a `run_*_series` call at each step: the call
+//! queues the next probe when that is due, and returns the result at the end. [`Prober::take_probes`] has the queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -93,6 +96,10 @@ struct Series {
 }
 
 impl Series {
+    fn is_complete(self) -> bool {
+        self.sent >= PROBES_IN_A_SERIES
+    }
+
     fn record_probe(&mut self, next_at: AwakeTime) {
         *self = Self { sent: self.sent.saturating_add(1), next_at };
     }
@@ -199,6 +206,7 @@ impl Prober {
             self.proxies.insert(host);
         }
 
+        // Only a host outside the cluster can be a proxy, so the answer check looks for one only after such an answer.
         let test = self.vips.get(&Purpose::AnswerCheck).and_then(|vips| vips.get(&address));
         let is_first_foreign_answer = !is_node && test.is_some_and(|(_, answers)| answers.hosts == answers.nodes);
         if is_first_foreign_answer && !self.proxies.contains(&host) {
@@ -222,7 +230,9 @@ impl Prober {
         self.host_heard_at
     }
 
-    /// Probes whether this node hears any host.
+    /// Probes these addresses if nothing was heard for a while, to find out whether this node hears any host.
+    ///
+    /// `is_urgent` shortens that while from 10 s to 1 s.
     pub(crate) fn probe_hosts(&mut self, addresses: impl Iterator<Item = IpAddr>, is_urgent: bool) {
         let pause = if self.now.since_start() < STARTUP_TIME && self.host_heard_at.since_start() < STARTUP_TIME / 5 {
             // A node that hears no host knows it when its start ends.
@@ -250,40 +260,45 @@ impl Prober {
         self.host_probes > PROBES_IN_A_SERIES
     }
 
-    /// Continues the probes of a silent node.
+    /// Continues the probes of a silent node. `has_answered` is true if its kernel has answered one of them.
     ///
-    /// Returns true if its kernel has answered, or after a whole series during which any host was heard.
+    /// Returns true if the result can be trusted: the kernel has answered or has missed a whole series, and this node
+    /// was not cut off meanwhile.
     pub(crate) fn run_kernel_series(
         &mut self,
         probes: &mut KernelProbes,
         target: KernelTarget<'_>,
         has_answered: bool,
     ) -> bool {
-        let Series { sent, next_at } = probes.series;
-        let has_heard = sent > 0 && self.host_heard_at >= probes.began;
-        probes.is_host_heard |= has_heard && self.now <= next_at + LATE_ANSWER_WINDOW;
-        if self.now < next_at {
+        let has_heard_since_start = probes.series.sent > 0 && self.host_heard_at >= probes.began;
+        if has_heard_since_start && self.now <= probes.next_at() + LATE_ANSWER_WINDOW {
+            probes.is_host_heard = true;
+        }
+        if self.now < probes.next_at() {
             return false;
         }
 
-        probes.has_lost_two |= sent >= 2 && !has_answered;
-        if probes.is_host_heard && (has_answered || sent >= PROBES_IN_A_SERIES) {
-            // This node may have been cut off since the series.
-            return self.now < self.host_heard_at + QUIET_AFTER + QUIET_PROBE_INTERVAL;
+        probes.has_lost_two |= probes.series.sent >= 2 && !has_answered;
+        if probes.is_host_heard && (has_answered || probes.series.is_complete()) {
+            return !self.may_be_cut_off();
         }
-        if sent >= PROBES_IN_A_SERIES {
-            // The fault may be at this node. The series begins again when a host is heard.
-            if !has_heard {
-                return false;
-            }
+
+        // No host was heard during the series, so the fault may have been at this node. Now it hears hosts again.
+        if probes.series.is_complete() && has_heard_since_start {
             probes.series.sent = 0;
         }
-        if self.kernel_probes.len() < KERNEL_PROBES_PER_SECOND {
+        if !probes.series.is_complete() && self.kernel_probes.len() < KERNEL_PROBES_PER_SECOND {
             self.send_kernel_probe(probes, target);
         }
         false
     }
 
+    /// True if no frame has arrived for so long that [`Prober::probe_if_quiet`] should have got an answer.
+    fn may_be_cut_off(&self) -> bool {
+        self.now >= self.host_heard_at + QUIET_AFTER + QUIET_PROBE_INTERVAL
+    }
+
+    /// A repeated probe also goes to the gateways if no host was heard yet, to show that this node is not cut off.
     fn send_kernel_probe(&mut self, probes: &mut KernelProbes, target: KernelTarget<'_>) {
         if probes.series.sent == 0 {
             probes.began = self.now;
@@ -361,6 +376,10 @@ impl Prober {
         self.advance(purpose, vip, self.periodic_interval(), is_enough)
     }
 
+    /// Begins the series for this vip if there is room, and queues its next probe when that is due. `pause` is the time
+    /// for the answers to each probe.
+    ///
+    /// Returns the answers once, after the last pause, and then forgets the series. The next call begins a new one.
     fn advance(
         &mut self,
         purpose: Purpose,
@@ -378,7 +397,7 @@ impl Prober {
         }
 
         answers.hosts.retain(|host| !self.proxies.contains(host));
-        if series.sent >= PROBES_IN_A_SERIES || (series.sent > 0 && is_enough(answers)) {
+        if series.is_complete() || (series.sent > 0 && is_enough(answers)) {
             return vips.remove(&vip).map(|(_, answers)| answers);
         }
 
