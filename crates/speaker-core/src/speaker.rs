@@ -2,6 +2,7 @@
 
 mod lans;
 mod lifecycle;
+mod presence;
 mod refresh;
 mod report;
 mod view;

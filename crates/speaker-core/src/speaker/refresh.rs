@@ -94,7 +94,10 @@ impl Speaker {
             return false;
         }
 
-        self.responders_on(interface, snapshot).all(|other| lan.members().is_on_time(other))
+        // The Node need not be Ready, because a speaker answers without its kubelet.
+        let mut rivals =
+            self.speakers_on(interface, snapshot).filter(|(other, presence)| other.ready && presence.may_answer());
+        rivals.all(|(other, _)| lan.members().is_on_time(&other.node))
     }
 
     /// True if the vip has a conflict or a failed answer check.

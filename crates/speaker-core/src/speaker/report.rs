@@ -7,6 +7,7 @@ use std::time::Duration;
 use ironlb_announce::{Announcements, MAX_OWNED, Snapshot, drain};
 use ironlb_model::{Carrier, InterfaceName, LanReport, NodeName, SpeakerReport, WallTime};
 
+use super::presence::Presence;
 use super::{Lifecycle, Speaker};
 use crate::{MissingHellos, Report};
 
@@ -84,13 +85,20 @@ impl Speaker {
     }
 
     fn lan_report(&self, interface: &InterfaceName, heard: &BTreeSet<NodeName>, snapshot: &Snapshot) -> LanReport {
-        let by_subnet = LanReport::new(heard, &self.senders_on(interface, snapshot));
-        if !self.subnets(interface).is_empty() {
-            return by_subnet;
+        let (mut by_subnet, mut by_subnet_or_name) = (BTreeSet::new(), BTreeSet::new());
+        for (other, presence) in self.speakers_on(interface, snapshot).filter(|(other, _)| other.ready) {
+            if presence.is_member() {
+                by_subnet.insert(other.node.clone());
+            }
+            if presence != Presence::OnlyInSubnet {
+                by_subnet_or_name.insert(other.node.clone());
+            }
         }
-        // All heard nodes stay unexpected, because only that list shows the controller that they share the LAN.
-        let by_name = LanReport::new(heard, &self.responders_on(interface, snapshot).cloned().collect());
-        LanReport { unexpected: by_subnet.unexpected, ..by_name }
+        // Without a subnet, all heard nodes stay unexpected: only that list shows the controller that they share a LAN.
+        LanReport {
+            unexpected: LanReport::new(heard, &by_subnet).unexpected,
+            ..LanReport::new(heard, &by_subnet_or_name)
+        }
     }
 
     /// The vips for which clients get an answer from this node.
@@ -147,15 +155,20 @@ impl Speaker {
         Some((link.interface.clone()?, link.carrier, self.wall_time(link.since)))
     }
 
+    /// True if the report of another living speaker says that it sends hellos in a subnet of this interface.
+    fn has_sender_on(&self, interface: &InterfaceName) -> bool {
+        let Some(snapshot) = &self.snapshot else { return false };
+        let mut others = self.speakers_on(interface, snapshot);
+        others.any(|(other, presence)| presence == Presence::Sending && snapshot.is_electable(&other.node))
+    }
+
     /// Finds the LANs that drop hellos. If none arrives, the report of another speaker must say that it sends them.
     pub(super) fn find_missing_hellos(&mut self) {
         let mut missing = BTreeMap::new();
         for (name, lan) in &self.lans {
             let kind = if lan.members().are_unicast_hellos_dropped() {
                 MissingHellos::Unicast
-            } else if lan.members().misses_hellos_of_running_nodes()
-                && self.snapshot.as_ref().is_some_and(|snapshot| self.has_sender_on(name, snapshot))
-            {
+            } else if lan.members().misses_hellos_of_running_nodes() && self.has_sender_on(name) {
                 MissingHellos::All
             } else {
                 continue;

@@ -2,13 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use ironlb_announce::{LocalView, Snapshot};
 use ironlb_membership::{Expected, Lan};
-use ironlb_model::{
-    Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix, SpeakerSummary, is_same_lan, subnets,
-};
+use ironlb_model::{Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix};
 use ironlb_nftables_rules::LostNodes;
 
 use super::Speaker;
@@ -125,13 +122,18 @@ impl Speaker {
     /// The nodes that are alive: by their hellos if they send them on a LAN of this node, or else by Kubernetes. During
     /// its start, a speaker has not heard all others.
     fn candidates(&self, snapshot: &Snapshot) -> BTreeSet<NodeName> {
-        let heard =
-            self.lans.iter().filter(|(_, lan)| !lan.members().is_starting() && !lan.members().cannot_rely_on_hellos());
-        let own: Vec<Prefix> = heard.flat_map(|(name, _)| self.subnets(name)).collect();
-        let elsewhere =
-            snapshot.speakers.values().filter(|report| snapshot.is_electable(&report.node) && !sends_on(report, &own));
+        let mut known_by_hellos = BTreeSet::new();
+        for (interface, lan) in &self.lans {
+            if !lan.members().is_starting() && !lan.members().cannot_rely_on_hellos() {
+                let members = self.speakers_on(interface, snapshot).filter(|(_, presence)| presence.is_member());
+                known_by_hellos.extend(members.map(|(other, _)| &other.node));
+            }
+        }
+
+        let reported = snapshot.speakers.values().map(|report| &report.node);
+        let elsewhere = reported.filter(|node| snapshot.is_electable(node) && !known_by_hellos.contains(node));
         let members = self.members().map(|(node, _)| node);
-        members.chain([&self.config.node]).chain(elsewhere.map(|report| &report.node)).cloned().collect()
+        members.chain([&self.config.node]).chain(elsewhere).cloned().collect()
     }
 
     /// Sets for each LAN which other speakers may be there.
@@ -145,58 +147,17 @@ impl Speaker {
     fn expected_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> Vec<Expected> {
         let own = self.subnets(interface);
         let mut expected = Vec::new();
-        for other in self.others_on(interface, snapshot) {
+        for (other, presence) in self.speakers_on(interface, snapshot).filter(|(_, presence)| presence.is_in_subnet()) {
             let mut prefixes = other.interfaces.iter().flat_map(|interface| &interface.prefixes);
             expected.push(Expected {
                 node: other.node.clone(),
                 address: prefixes.find(|prefix| own.contains(&prefix.trunc())).map(Prefix::addr),
                 is_alive: snapshot.is_electable(&other.node),
                 has_key: other.key_id.as_ref().is_some_and(|id| self.keys.has(id)),
-                sends_hellos: sends_on(other, &own),
+                sends_hellos: presence.is_member(),
             });
         }
         expected
-    }
-
-    /// The other nodes whose current reports show hellos on the LAN of this interface.
-    pub(super) fn senders_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> BTreeSet<NodeName> {
-        let own = self.subnets(interface);
-        let senders = self.others_on(interface, snapshot).filter(|other| other.ready && sends_on(other, &own));
-        senders.map(|other| other.node.clone()).collect()
-    }
-
-    /// The other nodes whose current reports show that they may answer on the LAN of this interface. The Node need not
-    /// be Ready, because a speaker answers without its kubelet.
-    pub(super) fn responders_on<'a>(
-        &'a self,
-        interface: &'a InterfaceName,
-        snapshot: &'a Snapshot,
-    ) -> impl Iterator<Item = &'a NodeName> {
-        let own = self.subnets(interface);
-        let others = snapshot.speakers.values().filter(|other| other.ready && other.node != self.config.node);
-        others.filter(move |other| may_answer_on(other, interface, &own)).map(|other| &other.node)
-    }
-
-    /// True if the report of another living speaker says that it sends hellos on the LAN of this interface.
-    pub(super) fn has_sender_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> bool {
-        let own = self.subnets(interface);
-        let sends = |report: &SpeakerSummary| report.lans_with(&own).any(|interface| interface.up);
-        self.others_on(interface, snapshot).any(|other| snapshot.is_electable(&other.node) && sends(other))
-    }
-
-    /// The Speaker objects of the other nodes on a subnet of this interface.
-    fn others_on<'a>(
-        &'a self,
-        interface: &InterfaceName,
-        snapshot: &'a Snapshot,
-    ) -> impl Iterator<Item = &'a SpeakerSummary> + use<'a> {
-        let own = self.subnets(interface);
-        let others = snapshot.speakers.values().map(Arc::as_ref).filter(|report| report.node != self.config.node);
-        others.filter(move |report| report.interfaces.iter().any(|interface| is_same_lan(&interface.prefixes, &own)))
-    }
-
-    pub(super) fn subnets(&self, interface: &InterfaceName) -> Vec<Prefix> {
-        self.interfaces.by_name.get(interface).map(|own| subnets(&own.prefixes).collect()).unwrap_or_default()
     }
 
     /// Uses the newest key, and each earlier key that a Speaker object shows: that node may have no API server. Without
@@ -217,18 +178,4 @@ impl Speaker {
             self.lans.values_mut().for_each(Lan::request_claims);
         }
     }
-}
-
-fn sends_on(report: &SpeakerSummary, own: &[Prefix]) -> bool {
-    report.lans_with(own).next().is_some()
-}
-
-/// True if the other speaker takes part in the LAN on which this node has this interface and these subnets, and has a
-/// carrier there. Without a subnet, the name of the interface is the only sign of that.
-fn may_answer_on(other: &SpeakerSummary, interface: &InterfaceName, subnets: &[Prefix]) -> bool {
-    if subnets.is_empty() {
-        let is_down = other.interfaces.iter().any(|theirs| theirs.name == *interface && !theirs.up);
-        return other.lans.contains(interface) && !is_down;
-    }
-    other.lans_with(subnets).any(|theirs| theirs.up)
 }
