@@ -21,7 +21,9 @@ impl Speaker {
         let last_report = if self.facts.rules_pending { snapshot.speakers.get(&self.config.node) } else { None };
         let forwards = last_report.map_or(&self.facts.forwards, |report| &report.forwards);
 
+        // Each field is named, so that a new one does not compile until it has a value here.
         LocalView {
+            node: self.config.node.clone(),
             forwards: if self.ring_exit.is_some() { BTreeSet::new() } else { forwards.clone() },
             blocked_paths: last_report.map_or(&self.facts.blocked_paths, |report| &report.blocked_paths).clone(),
             is_returning: self.planned_moves.is_returning(),
@@ -45,7 +47,6 @@ impl Speaker {
             answered_by_others: self.answered_by_others(),
             kube_proxy,
             exclude_label: self.exclude_label,
-            ..LocalView::new(self.config.node.clone())
         }
     }
 
