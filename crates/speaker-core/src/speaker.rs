@@ -407,20 +407,25 @@ impl Speaker {
         self.paused_until = self.now + pause_after(&snapshot);
         self.sessions = Some(Sessions::of(&step.announcements.bgp, &self.facts));
 
-        self.decide_at = None;
-        self.elect(&snapshot, &step.announcements);
-        self.drain_lan_outputs();
-        self.update_answers();
-        // The claims that follow from a decision seldom change the next one.
-        if self.decide_at.is_some() {
-            self.decide_at = Some(self.now + DECISION_AFTER_CLAIMS);
-        }
+        let have_lans_changed = self.apply_to_lans(&snapshot, &step);
+        // The claims that follow from a decision seldom change the next one, so that one can wait.
+        self.decide_at = have_lans_changed.then_some(self.now + DECISION_AFTER_CLAIMS);
 
         let wake_at = step.wake_at;
         if self.lifecycle.reports() {
             self.publish_decision(snapshot, step);
         }
         wake_at
+    }
+
+    /// Passes a decision to the LANs, and updates the answers. Returns true if that has changed an input of the decision.
+    fn apply_to_lans(&mut self, snapshot: &Snapshot, step: &Step) -> bool {
+        // The decision has seen all earlier changes. Each further change calls `schedule_decision`.
+        self.decide_at = None;
+        self.elect(snapshot, &step.announcements);
+        self.drain_lan_outputs();
+        self.update_answers();
+        self.decide_at.is_some()
     }
 
     fn publish_decision(&mut self, snapshot: Arc<Snapshot>, mut step: Step) {
