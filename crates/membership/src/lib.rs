@@ -5,8 +5,8 @@
 //! decides which node should own a vip, and this crate decides when the node may answer. Crate `speaker-core` connects
 //! the two.
 //!
-//! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table, and only through their
-//! methods.
+//! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table, and only through
+//! their methods.
 //!
 //! | file | decides |
 //! |---|---|

@@ -418,7 +418,8 @@ impl Speaker {
         wake_at
     }
 
-    /// Passes a decision to the LANs, and updates the answers. Returns true if that has changed an input of the decision.
+    /// Passes a decision to the LANs, and updates the answers. Returns true if that has changed an input of the
+    /// decision.
     fn apply_to_lans(&mut self, snapshot: &Snapshot, step: &Step) -> bool {
         // The decision has seen all earlier changes. Each further change calls `schedule_decision`.
         self.decide_at = None;

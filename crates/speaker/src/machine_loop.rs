@@ -256,7 +256,8 @@ impl Loop {
 
         match notice {
             Notice::Gone { node, .. } | Notice::Interrupted { node } => _ = self.context.lost.send(node),
-            // Not a failover. A withdrawn vip is unused for a while on purpose, see `WITHDRAWN_VIP_DELAY` in `membership`.
+            // Not a failover. A withdrawn vip is unused for a while on purpose, see `WITHDRAWN_VIP_DELAY` in
+            // `membership`.
             Notice::Gained { cause: ClaimCause::New | ClaimCause::Withdrawn(_), .. } => {}
             Notice::Gained { vip, free_since, .. } => _ = self.taken_over.insert(vip, free_since),
             _ => {}

@@ -152,8 +152,8 @@ impl Member {
 
     /// Handles a hello whose sequence number is too low: a replay, or a sender whose clock is behind.
     ///
-    /// Returns [`HelloEffect::Old`] if the caller should challenge the sender with a request. A living sender quotes the
-    /// request, so its reply counts as new. Returns [`HelloEffect::Ignored`] in the pause between two challenges.
+    /// Returns [`HelloEffect::Old`] if the caller should challenge the sender with a request. A living sender quotes
+    /// the request, so its reply counts as new. Returns [`HelloEffect::Ignored`] in the pause between two challenges.
     fn hear_old(&mut self, awake: AwakeTime) -> HelloEffect {
         if awake < self.next_challenge_at {
             return HelloEffect::Ignored;

@@ -130,7 +130,8 @@ impl Owners {
         self.epochs.retain(|vip| exists(vip) || self.others.contains_key(&vip));
     }
 
-    /// Notes the epochs in a hello, also those of invalid claims. The next claim of this node must win over all of them.
+    /// Notes the epochs in a hello, also those of invalid claims. The next claim of this node must win over all of
+    /// them.
     pub(crate) fn record_epochs(&mut self, part: &Part) {
         for (vip, claim) in &part.claims {
             self.epochs.record(*vip, claim.epoch);

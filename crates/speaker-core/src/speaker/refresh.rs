@@ -1,7 +1,8 @@
 //! The refresh: an owner repeats the announcement of each vip, so that no host keeps a wrong MAC address
 //! (`docs/design/membership.md`, rule 14).
 //!
-//! If two hosts refreshed one address, a router would change sides each time. So a node that may have a rival is silent.
+//! If two hosts refreshed one address, a router would change sides each time. So a node that may have a rival is
+//! silent.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;

@@ -128,7 +128,8 @@ impl Speaker {
         }
 
         for (name, lan) in &self.lans {
-            // A LAN outlives its deleted interface while it has claims. Other nodes must not wait for hellos from there.
+            // A LAN outlives its deleted interface while it has claims. Other nodes must not wait for hellos from
+            // there.
             if self.interfaces.by_name.contains_key(name) {
                 hears.insert(name.clone(), lan.members().reachable().cloned().collect());
             }
