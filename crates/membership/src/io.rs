@@ -56,7 +56,7 @@ pub struct Expected {
     /// True if this node has its key.
     pub has_key: bool,
     /// True if it reports hellos on the LAN. The report can come later than the first claim.
-    pub sends_hellos: bool,
+    pub takes_part: bool,
 }
 
 /// The result of the election for one LAN.

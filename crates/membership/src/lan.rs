@@ -43,7 +43,7 @@ pub struct Lan {
     requests: Requests,
     prober: Prober,
     /// The time from `now` to the next planned call.
-    sleep: Duration,
+    time_to_next_call: Duration,
     /// This node does not answer and does not claim before this time.
     listens_until: Timestamp,
     /// When hellos begin to arrive, one speaker is heard before the others. So this node claims nothing before this
@@ -74,7 +74,7 @@ impl Lan {
             sender,
             requests: Requests::default(),
             prober: Prober::default(),
-            sleep: Duration::ZERO,
+            time_to_next_call: Duration::ZERO,
             listens_until: now,
             hears_all_at: now,
             has_backlog: false,
@@ -152,7 +152,7 @@ impl Lan {
     pub fn adopt(&mut self, now: Timestamp, claims: &BTreeMap<IpAddr, Epoch>, is_handed_over: bool) {
         self.advance_time(now);
         if !is_handed_over {
-            self.listens_until = now + self.members.timing().listen();
+            self.listens_until = now + self.members.timing().listen_time();
         }
 
         self.owners.adopt(claims, &mut self.outputs);
@@ -223,7 +223,7 @@ impl Lan {
             return Some(self.now);
         }
         if self.link.is_up {
-            let next_step = (self.now + self.sleep).min(self.hello_due());
+            let next_step = (self.now + self.time_to_next_call).min(self.hello_due());
             return Some(next_step.max(self.now));
         }
         // Without a link, only the withdrawal of the remaining claims needs a call.
@@ -321,7 +321,7 @@ impl Lan {
     /// Advances both clocks, and notices a pause of this process. A call that is much later than planned adds only
     /// [`LONGEST_CALL_DELAY`] of its delay to the awake time (rule 2).
     fn advance_time(&mut self, now: Timestamp) {
-        let ran = now.since(self.now).min(self.sleep + LONGEST_CALL_DELAY);
+        let ran = now.since(self.now).min(self.time_to_next_call + LONGEST_CALL_DELAY);
         let has_changed = self.members.advance_time(ran);
         if has_changed {
             self.outputs.push_back(Output::Changed);
@@ -370,7 +370,7 @@ impl Lan {
         if self.link.is_up {
             self.send_hellos();
         }
-        self.sleep = self.time_to_next_step();
+        self.time_to_next_call = self.time_to_next_step();
     }
 
     /// At rest, only the next hello needs a call.
@@ -420,7 +420,7 @@ impl Lan {
         self.advance_time(now);
         if self.members.has_lost_all_hosts(&self.prober) {
             // Other nodes may have taken the vips.
-            self.listens_until = self.now + self.members.timing().silence();
+            self.listens_until = self.now + self.members.timing().silence_timeout();
         }
         if self.is_deaf() {
             self.request_claims();
@@ -430,7 +430,7 @@ impl Lan {
 
     /// Stops the answers after a pause. Another node may have taken the vips, and its reply says so.
     fn listen_again(&mut self, notice: Notice) {
-        self.listens_until = self.now + self.members.timing().listen();
+        self.listens_until = self.now + self.members.timing().listen_time();
         self.request_claims();
         self.restart_silence();
         self.outputs.push_back(Output::Notice(notice));
@@ -460,7 +460,7 @@ impl Lan {
     fn claim_free_vips(&mut self) {
         let lacks_hellos = self.members.cannot_rely_on_hellos();
         if lacks_hellos {
-            self.hears_all_at = self.now + self.members.timing().listen();
+            self.hears_all_at = self.now + self.members.timing().listen_time();
         } else {
             self.claimer.stop_polling(&mut self.prober);
         }

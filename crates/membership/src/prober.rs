@@ -496,7 +496,8 @@ mod tests {
     #[test]
     fn the_kernel_is_probed_before_a_speaker_has_restarted() {
         assert!(
-            Timing::default().silence() + u32::from(PROBES_IN_A_SERIES) * KERNEL_PROBE_INTERVAL < RESTART_GRACE_PERIOD
+            Timing::default().silence_timeout() + u32::from(PROBES_IN_A_SERIES) * KERNEL_PROBE_INTERVAL
+                < RESTART_GRACE_PERIOD
         );
     }
 }

@@ -211,7 +211,7 @@ impl Sender {
         }
         if delivery.is_fast {
             self.previous_fast = self.last_fast;
-            self.last_fast = Some(Sent { at: now, valid_until: now + self.config.timing.fence(), state });
+            self.last_fast = Some(Sent { at: now, valid_until: now + self.config.timing.answer_lifetime(), state });
             self.next_fast_at = now + self.random_interval();
         }
         delivery

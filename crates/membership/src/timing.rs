@@ -90,30 +90,30 @@ impl Timing {
 
     /// After this time without a hello, the speaker is silent.
     #[must_use]
-    pub fn silence(self) -> Duration {
+    pub fn silence_timeout(self) -> Duration {
         self.interval * u32::from(self.multiplier)
     }
 
     /// After this time without a hello, other speakers probe the kernel of the speaker's node. One hello is missing
     /// less than for silence.
     pub(crate) fn late_after(self) -> Duration {
-        self.silence().saturating_sub(self.interval)
+        self.silence_timeout().saturating_sub(self.interval)
     }
 
     /// A speaker answers for this time after its own last hello. It stops half an interval before the others can take
     /// its vips.
-    pub(crate) fn fence(self) -> Duration {
-        self.silence().saturating_sub(self.interval / 2)
+    pub(crate) fn answer_lifetime(self) -> Duration {
+        self.silence_timeout().saturating_sub(self.interval / 2)
     }
 
     /// Other nodes wait for this long after the last hello of a speaker, if the kernel of its node answers. That hello
     /// can be an interval old when a pause begins.
     pub(crate) fn tolerated_silence(self) -> Duration {
-        (RESTART_GRACE_PERIOD + self.interval).max(self.silence())
+        (RESTART_GRACE_PERIOD + self.interval).max(self.silence_timeout())
     }
 
     /// The time in which a speaker gets the replies to its request, or else the next fast hellos.
-    pub(crate) fn listen(self) -> Duration {
+    pub(crate) fn listen_time(self) -> Duration {
         self.interval + self.interval / 2
     }
 }
@@ -182,11 +182,11 @@ mod tests {
     #[test]
     fn a_speaker_stops_before_others_take_its_vips() {
         let timing = Timing::default();
-        assert!(timing.listen() < timing.late_after());
-        assert!(timing.late_after() < timing.fence());
-        assert!(timing.fence() < timing.silence());
+        assert!(timing.listen_time() < timing.late_after());
+        assert!(timing.late_after() < timing.answer_lifetime());
+        assert!(timing.answer_lifetime() < timing.silence_timeout());
         // A hello arrives before the fence of the last one ends, even if a call is late.
-        assert!(timing.interval + LONGEST_CALL_DELAY < timing.fence());
+        assert!(timing.interval + LONGEST_CALL_DELAY < timing.answer_lifetime());
     }
 
     #[test]
@@ -205,7 +205,7 @@ mod tests {
 
         for Case { interval_millis, multiplier, silence_millis } in cases {
             let sent = Timing { interval: Duration::from_millis(interval_millis), multiplier };
-            assert_eq!(sent.within_limits().silence().as_millis(), silence_millis, "{sent:?}");
+            assert_eq!(sent.within_limits().silence_timeout().as_millis(), silence_millis, "{sent:?}");
         }
     }
 }

@@ -373,7 +373,7 @@ impl Speaker {
 
     /// The times at which [`Speaker::update_timed_state`] or the report changes. Some may have passed.
     fn own_deadlines(&self) -> impl Iterator<Item = Timestamp> {
-        let short_losses = self.down_since.values().map(|since| *since + self.config.timing.silence());
+        let short_losses = self.down_since.values().map(|since| *since + self.config.timing.silence_timeout());
         let reports = self.missing_hellos.values().map(|(kind, since)| *since + kind.reported_after());
         let start = (!self.has_listed).then(|| self.started + STALE_AFTER);
         let rules = if self.facts.rules_pending { self.rules_deadline } else { None };

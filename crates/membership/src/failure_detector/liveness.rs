@@ -263,8 +263,8 @@ impl Liveness {
     }
 
     /// After this time without a hello, the speaker is silent.
-    pub(crate) fn silence(&self) -> Duration {
-        self.timing.silence()
+    pub(crate) fn silence_timeout(&self) -> Duration {
+        self.timing.silence_timeout()
     }
 
     pub(crate) fn has_recent_hello(&self, now: AwakeTime) -> bool {
@@ -284,7 +284,7 @@ impl Liveness {
         let usual = if self.has_kernel {
             self.end_of(Timing::tolerated_silence)
         } else {
-            self.end_of(Timing::silence) - REFUTATION_TIME
+            self.end_of(Timing::silence_timeout) - REFUTATION_TIME
         };
         usual.max(self.hello_at + self.backoff)
     }

@@ -396,7 +396,7 @@ impl Members {
         if self.awake >= self.last_death_at + SEARCH_TIME {
             return false;
         }
-        let expected = self.expected.iter().filter(|other| other.sends_hellos).count();
+        let expected = self.expected.iter().filter(|other| other.takes_part).count();
         let is_missing = |member: &Member| !member.is_alive() && !member.has_left() && !self.is_alive(member.node());
         expected > self.all.len() || self.all.values().any(is_missing)
     }
@@ -474,7 +474,7 @@ impl Members {
     /// True if no host was heard for [`DEAF_AFTER`], and at least one other speaker still counts as alive.
     pub(crate) fn has_lost_all_hosts(&self, prober: &Prober) -> bool {
         let silent = self.awake.since(prober.host_heard_at());
-        let timeouts = self.watched().map(|member| member.liveness().silence());
+        let timeouts = self.watched().map(|member| member.liveness().silence_timeout());
         silent > DEAF_AFTER && timeouts.max().is_some_and(|longest| silent > longest)
     }
 
@@ -483,7 +483,7 @@ impl Members {
     /// Then only the answers to probes show which vips have an owner.
     #[must_use]
     pub fn cannot_rely_on_hellos(&self) -> bool {
-        !self.is_starting() && self.lacks_common_key || self.misses_hellos_of_running_nodes()
+        !self.is_starting() && self.lacks_common_key || self.hears_no_running_node()
     }
 
     /// True if an offer of this node may never reach the next owner.
@@ -501,7 +501,7 @@ impl Members {
     /// The LAN may drop hellos. But this is also true during each pause of the only other speaker, and always if no
     /// other node of the subnet takes part in the LAN.
     #[must_use]
-    pub fn misses_hellos_of_running_nodes(&self) -> bool {
+    pub fn hears_no_running_node(&self) -> bool {
         let is_any_heard = self.watched().any(|member| member.liveness().has_recent_hello(self.awake));
         if is_any_heard || self.is_starting() || self.lacks_common_key || self.expected_alive().next().is_none() {
             return false;
@@ -565,7 +565,7 @@ impl Members {
         });
 
         let should_hear_all = !self.is_starting() && !self.cannot_rely_on_hellos();
-        let senders = self.expected.iter().filter(move |other| should_hear_all && other.sends_hellos);
+        let senders = self.expected.iter().filter(move |other| should_hear_all && other.takes_part);
         let never_heard = senders.filter(|other| self.last_interface_of(&other.node).is_none());
         once_heard.chain(never_heard.map(|other| (&other.node, LostHellos { last_hello: 0, is_dead: false })))
     }

@@ -47,7 +47,7 @@ impl Lan {
     /// Asks all speakers for their claims, because this node may have missed a triggered update.
     pub fn request_claims(&mut self) {
         self.sender.hurry(Urgency::Request);
-        self.hears_all_at = self.now + self.members.timing().listen();
+        self.hears_all_at = self.now + self.members.timing().listen_time();
         for speaker in self.members.expect_replies() {
             self.requests.await_hello(speaker, Need::UnknownClaims, self.members.awake());
         }

@@ -231,7 +231,7 @@ impl Owners {
         let mut lost = Vec::new();
         for (vip, since) in &self.contested {
             let rival = self.others.get(vip).map(|(_, node)| node);
-            if members.awake() >= *since + timing.silence()
+            if members.awake() >= *since + timing.silence_timeout()
                 && rival.is_none_or(|node| other_claims::are_confirmed(members, node, *since + timing.late_after()))
             {
                 lost.push(*vip);

@@ -46,7 +46,7 @@ impl Presence {
     }
 
     /// True if the speaker is known to take part in this LAN, so its hellos decide whether it is alive.
-    pub(super) fn is_member(self) -> bool {
+    pub(super) fn takes_part(self) -> bool {
         matches!(self, Self::Sending | Self::WithoutCarrier)
     }
 

@@ -87,7 +87,7 @@ impl Speaker {
     fn lan_report(&self, interface: &InterfaceName, heard: &BTreeSet<NodeName>, snapshot: &Snapshot) -> LanReport {
         let (mut by_subnet, mut by_subnet_or_name) = (BTreeSet::new(), BTreeSet::new());
         for (other, presence) in self.speakers_on(interface, snapshot).filter(|(other, _)| other.ready) {
-            if presence.is_member() {
+            if presence.takes_part() {
                 by_subnet.insert(other.node.clone());
             }
             if presence != Presence::OnlyInSubnet {
@@ -169,7 +169,7 @@ impl Speaker {
         for (name, lan) in &self.lans {
             let kind = if lan.members().are_unicast_hellos_dropped() {
                 MissingHellos::Unicast
-            } else if lan.members().misses_hellos_of_running_nodes() && self.has_sender_on(name) {
+            } else if lan.members().hears_no_running_node() && self.has_sender_on(name) {
                 MissingHellos::All
             } else {
                 continue;

@@ -54,7 +54,7 @@ impl Speaker {
     fn debounced_interfaces(&self) -> Interfaces {
         let mut interfaces = self.interfaces.as_ref().clone();
         for (name, since) in &self.down_since {
-            if self.now.since(*since) < self.config.timing.silence()
+            if self.now.since(*since) < self.config.timing.silence_timeout()
                 && let Some(interface) = interfaces.by_name.get_mut(name)
             {
                 interface.up = true;
@@ -126,7 +126,7 @@ impl Speaker {
         let mut known_by_hellos = BTreeSet::new();
         for (interface, lan) in &self.lans {
             if !lan.members().is_starting() && !lan.members().cannot_rely_on_hellos() {
-                let members = self.speakers_on(interface, snapshot).filter(|(_, presence)| presence.is_member());
+                let members = self.speakers_on(interface, snapshot).filter(|(_, presence)| presence.takes_part());
                 known_by_hellos.extend(members.map(|(other, _)| &other.node));
             }
         }
@@ -155,7 +155,7 @@ impl Speaker {
                 address: prefixes.find(|prefix| own.contains(&prefix.trunc())).map(Prefix::addr),
                 is_alive: snapshot.is_electable(&other.node),
                 has_key: other.key_id.as_ref().is_some_and(|id| self.keys.has(id)),
-                sends_hellos: presence.is_member(),
+                takes_part: presence.takes_part(),
             });
         }
         expected

@@ -52,7 +52,7 @@ fn observation_of_n2(kind: ObservationKind, about: &str, sequence: u64) -> Hello
 }
 
 fn speaker_object(node: &str) -> Expected {
-    Expected { node: node.into(), address: None, is_alive: true, has_key: true, sends_hellos: true }
+    Expected { node: node.into(), address: None, is_alive: true, has_key: true, takes_part: true }
 }
 
 /// Lets time pass while these hellos arrive every 20 ms. Returns the outputs.
