@@ -55,7 +55,8 @@ pub struct Expected {
     pub is_alive: bool,
     /// True if this node has its key.
     pub has_key: bool,
-    /// True if it reports hellos on the LAN. The report can come later than the first claim.
+    /// True if it reports that it takes part in the LAN, with or without a carrier. The report can come later than the
+    /// first claim.
     pub takes_part: bool,
 }
 

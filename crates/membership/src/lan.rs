@@ -16,7 +16,7 @@ use crate::ownership::answer_check::{AnswerCheck, SHORTEST_CHECK_DELAY};
 use crate::ownership::claimer::Claimer;
 use crate::ownership::other_claims;
 use crate::ownership::owners::Owners;
-use crate::prober::{Prober, Purpose};
+use crate::prober::Prober;
 use crate::requests::Requests;
 use crate::sender::Sender;
 use crate::timing::{LEAVE_TIMEOUT, LONGEST_CALL_DELAY, TICK_INTERVAL};
@@ -227,7 +227,7 @@ impl Lan {
             return Some(next_step.max(self.now));
         }
         // Without a link, only the withdrawal of the remaining claims needs a call.
-        if self.owners.own_table().is_empty() { None } else { self.leaves_at }
+        if self.owners.has_claims() { self.leaves_at } else { None }
     }
 
     /// The other speakers.
@@ -263,7 +263,7 @@ impl Lan {
         if self.is_deaf() {
             return BTreeMap::new();
         }
-        self.owners.own_table().claims().map(|(vip, claim)| (vip, claim.epoch)).collect()
+        self.owners.own_epochs()
     }
 
     /// True if this node hears no host, although other speakers should be there.
@@ -322,8 +322,8 @@ impl Lan {
     /// [`LONGEST_CALL_DELAY`] of its delay to the awake time (rule 2).
     fn advance_time(&mut self, now: Timestamp) {
         let ran = now.since(self.now).min(self.time_to_next_call + LONGEST_CALL_DELAY);
-        let has_changed = self.members.advance_time(ran);
-        if has_changed {
+        let has_start_ended = self.members.advance_time(ran);
+        if has_start_ended {
             self.outputs.push_back(Output::Changed);
         }
 
@@ -346,7 +346,7 @@ impl Lan {
         // The other nodes still wait. A speaker that listened now might pause again before it ever answers.
         self.has_backlog = true;
         // The owner of the tested vip may have paused too, and its waiting hellos would hide that.
-        self.prober.retain(Purpose::AnswerCheck, |_| false);
+        AnswerCheck::cancel_probes(&mut self.prober);
         self.outputs.push_back(Output::Notice(Notice::Late { silent }));
     }
 
@@ -472,9 +472,9 @@ impl Lan {
         }
 
         if !other_claims::are_incomplete(&self.members) && !self.requests.delays_claims(self.members.awake()) {
-            let before = self.owners.own_table().generation();
+            let before = self.owners.generation();
             self.claimer.claim(self.now, &self.members, &mut self.owners, &mut self.prober, &mut self.outputs);
-            if self.owners.own_table().generation() != before && self.members.has_bad_link() {
+            if self.owners.generation() != before && self.members.has_bad_link() {
                 self.own_link.note_inherited_vips(self.members.awake());
             }
         }
@@ -487,13 +487,14 @@ impl Lan {
         self.answer_check.set_vips(vips, &mut self.prober);
     }
 
+    /// Continues the answer check, or drops its running probes while a missing answer would prove nothing.
     fn run_answer_check(&mut self) {
         let is_owner_running =
             self.members.tested().is_some_and(|owner| owner.is_on_time_for(SHORTEST_CHECK_DELAY, self.members.awake()));
         // An owner that pauses during its test answers later, and the probes of a silent node or of the own link are
         // more urgent.
         if !is_owner_running || self.prober.has_probed_kernels() || self.own_link.is_testing(self.members.awake()) {
-            self.prober.retain(Purpose::AnswerCheck, |_| false);
+            AnswerCheck::cancel_probes(&mut self.prober);
             return;
         }
 
@@ -504,7 +505,7 @@ impl Lan {
     }
 
     fn is_leaving(&self) -> bool {
-        (!self.is_needed || self.leaves_at.is_some()) && self.owners.own_table().is_empty()
+        (!self.is_needed || self.leaves_at.is_some()) && !self.owners.has_claims()
     }
 }
 

@@ -133,7 +133,7 @@ impl Sender {
         self.last_fast.is_some_and(|sent| sent.state == State::Leaving)
     }
 
-    /// Makes the next hello due at once.
+    /// Makes the next hello due at once, unless the urgency is `None`.
     pub(crate) fn hurry(&mut self, urgency: Urgency) {
         self.urgency = self.urgency.max(urgency);
     }

@@ -261,12 +261,12 @@ impl Member {
 
 /// The questions in the table of [`Members`](crate::Members).
 impl Member {
-    /// True if the speaker is neither dead nor has left.
+    /// True if the speaker has finished its start, and is neither dead nor has left.
     pub(crate) fn is_alive(&self) -> bool {
         !self.is_gone
     }
 
-    /// True if the speaker is alive, and this node misses none of its hellos.
+    /// True if the speaker is alive and not late. Only a speaker that this node watches can be late.
     pub(crate) fn is_on_time(&self, awake: AwakeTime) -> bool {
         self.is_alive() && !self.liveness.is_late(awake)
     }
@@ -360,6 +360,10 @@ impl Member {
             return self.health;
         }
         Health { stale_for: self.health.stale_for + self.time_since_hello(awake), ..self.health }
+    }
+
+    pub(crate) fn has_hello_since(&self, at: AwakeTime) -> bool {
+        self.liveness.last_hello_at() >= at
     }
 
     pub(crate) fn time_since_hello(&self, awake: AwakeTime) -> Duration {

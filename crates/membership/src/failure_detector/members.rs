@@ -75,14 +75,17 @@ impl BeforeHello {
 /// | the speaker | alive | reachable | on time | ready | answering |
 /// |---|---|---|---|---|---|
 /// | sends its hellos as expected | yes | yes | yes | yes | yes |
+/// | is silent, but this node does not watch it, and leaves the judgment to its watchers | yes | yes | yes | yes | yes |
 /// | is late: this node watches it, and has had no hello for 200 ms | yes | yes | no | yes | no |
 /// | is late, and no other node has confirmed the suspicion of this one for 1 s | yes | no | no | yes | no |
 /// | says that it is deaf | yes | yes | yes | no | no |
 /// | is dead, or has left | no | no | no | no | no |
+/// | is new, and says that it starts (for a known speaker, such a hello changes no answer) | no | no | no | no | no |
 ///
 /// - *Alive* decides whether a vip has lost its owner by a failure.
-/// - *Reachable* is for the report, which must not change with each short pause.
-/// - *On time* shows that a change of the speaker's claims would have arrived.
+/// - *Reachable* does not change with each short pause. The report, the rings of connection draining, the refresh and
+///   [`Members::may_miss_offers`] use it.
+/// - *On time* shows that this node has no sign of a missed hello, which could have changed the speaker's claims.
 /// - *Ready* makes its claims valid, and the node a candidate.
 /// - *Answering* shows that clients still get an answer for a vip that the speaker offers.
 #[derive(Debug, Clone, Default)]
@@ -478,7 +481,7 @@ impl Members {
         silent > DEAF_AFTER && timeouts.max().is_some_and(|longest| silent > longest)
     }
 
-    /// True if a running node on this LAN is not heard at this moment, or a key is missing.
+    /// True if this node [hears no running node](Members::hears_no_running_node), or lacks the key of one.
     ///
     /// Then only the answers to probes show which vips have an owner.
     #[must_use]
@@ -495,7 +498,7 @@ impl Members {
         self.cannot_rely_on_hellos() && (self.lacks_common_key || self.reachable().next().is_none())
     }
 
-    /// True if no hello has arrived in the last 200 ms, although other nodes on this LAN seem to run.
+    /// True if no watched speaker has sent a hello in the last 200 ms, although other nodes on this LAN seem to run.
     ///
     /// They seem to run if Speaker objects show them, and a kernel answers or this node has never heard their speakers.
     /// The LAN may drop hellos. But this is also true during each pause of the only other speaker, and always if no
@@ -589,12 +592,12 @@ impl Members {
         self.all.get(&id)
     }
 
-    /// True if the speaker of `node` was heard, and is not dead.
+    /// True if the speaker of `node` has finished its start, and is neither dead nor has left.
     pub(crate) fn is_alive(&self, node: &NodeName) -> bool {
         self.interfaces_of(node).any(|member| member.is_alive())
     }
 
-    /// True if the speaker of `node` is alive, and this node misses none of its hellos.
+    /// True if the speaker of `node` is alive and not late. Only a speaker that this node watches can be late.
     #[must_use]
     pub fn is_on_time(&self, node: &NodeName) -> bool {
         self.interfaces_of(node).any(|member| member.is_on_time(self.awake))

@@ -108,7 +108,7 @@ impl Lan {
     /// Plans the next hellos to the sender of a new hello.
     fn follow_up(&mut self, sender: Observation, hello: &Hello) {
         if hello.is_request {
-            self.requests.reply(sender, self.owners.own_table().part_count());
+            self.requests.reply(sender, self.owners.part_count());
         }
 
         self.requests.stop_awaiting(sender.member);
@@ -123,13 +123,7 @@ impl Lan {
     pub(super) fn send_hellos(&mut self) {
         let state = self.state();
         let quality = self.link_quality();
-        self.sender.trigger_update_if_changed(
-            self.now,
-            state,
-            self.owners.own_table().generation(),
-            &self.link,
-            quality,
-        );
+        self.sender.trigger_update_if_changed(self.now, state, self.owners.generation(), &self.link, quality);
         if self.now >= self.hello_due() {
             self.send_regular_hello(state);
         }
@@ -138,14 +132,8 @@ impl Lan {
         self.requests.repeat(awake);
         while let Some(Unicast { to, is_request, part, .. }) = self.requests.take_unicast(awake) {
             let observations = std::iter::once(to).chain(self.members.observations()).take(MAX_OBSERVATIONS).collect();
-            let content = Content {
-                state,
-                is_request,
-                is_broadcast: false,
-                quality,
-                part: self.owners.own_table().part(part),
-                observations,
-            };
+            let content =
+                Content { state, is_request, is_broadcast: false, quality, part: self.owners.part(part), observations };
             let hello = self.sender.hello(self.now, &self.link, content);
             self.outputs.push_back(Output::Hello(hello, vec![to.mac]));
         }
@@ -153,7 +141,7 @@ impl Lan {
 
     fn send_regular_hello(&mut self, state: State) {
         let period = self.members.broadcast_period();
-        let delivery = self.sender.take_due(self.now, state, self.owners.own_table().is_urgent(), period);
+        let delivery = self.sender.take_due(self.now, state, self.owners.has_new_part(), period);
         let mut receivers = Vec::new();
         if delivery.to_all {
             receivers.push(MacAddr::BROADCAST);
@@ -180,13 +168,13 @@ impl Lan {
     }
 
     pub(super) fn hello_due(&self) -> Timestamp {
-        self.sender.due(self.owners.own_table().is_urgent())
+        self.sender.due(self.owners.has_new_part())
     }
 
     fn state(&self) -> State {
         if self.is_leaving() {
             State::Leaving
-        } else if !self.claimer.has_election() && self.owners.own_table().is_new() {
+        } else if !self.claimer.has_election() && !self.owners.has_ever_claimed() {
             // This state shows no claims. A speaker that has adopted claims must show which of them it still has.
             State::Starting
         } else if self.is_deaf() {

@@ -45,6 +45,11 @@ impl AnswerCheck {
         &self.faults
     }
 
+    /// Drops the answers so far. The test of the current vip begins again at the next [`AnswerCheck::run`].
+    pub(crate) fn cancel_probes(prober: &mut Prober) {
+        prober.retain(Purpose::AnswerCheck, |_| false);
+    }
+
     /// Continues the test. Returns true if the faults have changed.
     pub(crate) fn run(&mut self, prober: &mut Prober) -> bool {
         let now = prober.now();

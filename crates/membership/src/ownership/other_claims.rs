@@ -40,8 +40,7 @@ pub(crate) fn are_incomplete(members: &Members) -> bool {
 
 /// True if a hello of `node` has arrived since this time, and all its claims are known.
 pub(crate) fn are_confirmed(members: &Members, node: &NodeName, since: AwakeTime) -> bool {
-    let is_confirmed =
-        |member: &Member| member.liveness().last_hello_at() >= since && !member.awaits_parts(members.awake());
+    let is_confirmed = |member: &Member| member.has_hello_since(since) && !member.awaits_parts(members.awake());
     members.interfaces_of(node).any(is_confirmed)
 }
 

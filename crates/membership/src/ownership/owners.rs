@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
+use std::time::Duration;
 
 use ironlb_model::{Candidacy, NodeName};
 
@@ -10,9 +11,13 @@ use crate::failure_detector::members::Members;
 use crate::io::Output;
 use crate::notice::{ClaimCause, Notice};
 use crate::ownership::other_claims;
-use crate::timing::{AwakeTime, STARTUP_TIME};
+use crate::timing::AwakeTime;
 use crate::wire::claims::{Claim, Epoch, wins};
 use crate::wire::hello::{Part, room_for_claims};
+
+/// How long this node remembers that it has yielded a vip. Chosen: the hello of a rival that yielded in the same moment
+/// has arrived by then.
+const YIELD_LIFETIME: Duration = Duration::from_secs(1);
 
 /// The claims of all nodes on a LAN.
 #[derive(Debug, Clone, Default)]
@@ -25,7 +30,8 @@ pub struct Owners {
     epochs: Epochs,
     /// Why a vip has no owner.
     causes: BTreeMap<IpAddr, ClaimCause>,
-    /// When this node yielded a vip in the last second.
+    /// When this node yielded a vip in the last second. If the rival then drops its claim too, both have yielded, and
+    /// the vip must not wait for 20 s like a withdrawn one.
     yielded: BTreeMap<IpAddr, AwakeTime>,
     /// Since when another speaker has a claim that loses to this node's.
     contested: BTreeMap<IpAddr, AwakeTime>,
@@ -60,9 +66,37 @@ impl Owners {
         &self.node
     }
 
-    /// The claims of this node, as its hellos show them.
-    pub(crate) fn own_table(&self) -> &OwnTable {
-        &self.own
+    /// The epoch of each claim of this node.
+    pub(crate) fn own_epochs(&self) -> BTreeMap<IpAddr, Epoch> {
+        self.own.claims().map(|(vip, claim)| (vip, claim.epoch)).collect()
+    }
+
+    pub(crate) fn has_claims(&self) -> bool {
+        !self.own.is_empty()
+    }
+
+    pub(crate) fn has_ever_claimed(&self) -> bool {
+        !self.own.is_new()
+    }
+
+    /// A counter of the changes of this node's claims.
+    pub(crate) fn generation(&self) -> u32 {
+        self.own.generation()
+    }
+
+    /// The number of hellos that all claims of this node need.
+    pub(crate) fn part_count(&self) -> usize {
+        self.own.part_count()
+    }
+
+    /// See [`OwnTable::part`].
+    pub(crate) fn part(&self, index: usize) -> Part {
+        self.own.part(index)
+    }
+
+    /// True if a part has not been broadcast since the last change.
+    pub(crate) fn has_new_part(&self) -> bool {
+        self.own.is_urgent()
     }
 
     /// The other node with the best valid claim on this vip.
@@ -75,7 +109,9 @@ impl Owners {
         self.others.iter().filter(|(_, (_, owner))| owner == node).map(|(vip, _)| *vip).collect()
     }
 
-    /// Why the last owner of this vip no longer has it. `None` if this node knows no earlier owner.
+    /// Why the last owner of this vip no longer has it. Call it only for a vip without an owner.
+    ///
+    /// `None` if this node has seen no owner lose the vip while it was a candidate.
     pub(crate) fn why_free(&self, vip: IpAddr) -> Option<&ClaimCause> {
         self.causes.get(&vip)
     }
@@ -185,7 +221,7 @@ impl Owners {
         }
 
         let awake = members.awake();
-        self.yielded.retain(|_, at| awake.since(*at) < STARTUP_TIME);
+        self.yielded.retain(|_, at| awake.since(*at) < YIELD_LIFETIME);
         for (vip, (_, node)) in before.into_iter().filter(|(vip, _)| !self.others.contains_key(vip)) {
             // Two nodes can yield to each other in the same moment. Then no node has withdrawn the vip.
             self.causes.insert(vip, other_claims::why_ended(members, node, vip, self.yielded.contains_key(&vip)));
@@ -240,7 +276,9 @@ impl Owners {
         self.give_up(lost, members, outputs);
     }
 
-    /// Yields a vip to a node whose hellos do not arrive.
+    /// Yields a vip to a node whose hellos do not arrive, so its epoch is unknown.
+    ///
+    /// The vip then looks free. The caller must poll it, or this node claims it again.
     pub(crate) fn yield_to(&mut self, to: NodeName, vip: IpAddr, awake: AwakeTime, outputs: &mut VecDeque<Output>) {
         outputs.push_back(Output::Notice(Notice::Yielded { vip, to, epoch: Epoch::default() }));
         self.yielded.insert(vip, awake);

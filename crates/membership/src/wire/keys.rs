@@ -38,7 +38,7 @@ impl Key {
 }
 
 impl Keys {
-    /// Uses all these keys.
+    /// Signs and verifies with each of the first [`HelloKey::MAX`] keys. The newest key comes first.
     #[must_use]
     pub fn new(keys: &[HelloKey]) -> Self {
         let mut all = Self::default();
