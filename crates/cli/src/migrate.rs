@@ -52,10 +52,6 @@ pub(crate) struct Args {
     #[arg(long, short, value_name = "FILE|DIRECTORY", conflicts_with = "check")]
     filename: Vec<PathBuf>,
 
-    /// MetalLB's Helm values file, for input that does not include the speaker DaemonSet.
-    #[arg(long, value_name = "FILE", conflicts_with = "check")]
-    values: Option<PathBuf>,
-
     /// The output directory. --check also records the pre-migration addresses there.
     #[arg(long, value_name = "DIRECTORY", default_value = "from-metallb")]
     output_dir: PathBuf,
@@ -74,7 +70,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitCode> {
-    if !args.filename.is_empty() || args.values.is_some() {
+    if !args.filename.is_empty() {
         return write_results(&convert_files(&args)?, None, &args.output_dir);
     }
 
@@ -108,8 +104,7 @@ fn is_before_migration(speakers: &[Value], facts: &ClusterFacts) -> bool {
 
 fn convert_files(args: &Args) -> anyhow::Result<Converted> {
     let notes = Notes::default();
-    let values = args.values.as_deref().map(input::file).transpose()?;
-    let mut objects = documents::objects(&input::files(&args.filename, &notes)?, values.as_ref(), &notes);
+    let mut objects = documents::objects(&input::files(&args.filename, &notes)?, &notes);
     if let Some(namespace) = args.connection.namespace() {
         objects = documents::of_namespace(objects, namespace, &notes);
     }
@@ -450,7 +445,7 @@ mod tests {
                  {{{start}: BGPPeer, spec: {{myASN: 1, peerASN: 2, peerAddress: 10.0.0.1{password}}}}}"
             );
             let notes = Notes::default();
-            let objects = documents::objects(&[documents::File { path: "f.yaml".into(), text }], None, &notes);
+            let objects = documents::objects(&[documents::File { path: "f.yaml".into(), text }], &notes);
             _ = write_results(&convert(&objects, None, &notes), None, &directory).unwrap();
             directory.join(render::SECRETS).exists()
         };

@@ -9,7 +9,7 @@ use ironlb_model::well_known::{BGP_CONF_NAME, LOAD_BALANCER_CLASS, USUAL_NAMESPA
 use ironlb_model::{Eip, IpFamily, Issue, IssueReason, Service, TrafficPolicy};
 use serde_json::{Value, json};
 
-use crate::field::{Field, Level, Note, Notes, OLD_CONFIG, Object, VALUES};
+use crate::field::{Field, Level, Note, Notes, OLD_CONFIG, Object};
 use crate::installation::{self, Installation, Mode};
 use crate::peers::{self, Password, Peer};
 use crate::pools::{self, Aliases, Bgp, Cluster, Layer2, Pool, name, unless_empty};
@@ -18,8 +18,7 @@ use crate::shell::quoted;
 pub const USUAL_NAMESPACE: &str = "metallb-system";
 
 /// The kinds that describe the installation, or that only report.
-const OTHER_KINDS: [&str; 6] =
-    [VALUES, "MetalLB", "DaemonSet", "ServiceL2Status", "ServiceBGPStatus", "ConfigurationState"];
+const OTHER_KINDS: [&str; 5] = ["MetalLB", "DaemonSet", "ServiceL2Status", "ServiceBGPStatus", "ConfigurationState"];
 
 /// ironlb's equivalent of a MetalLB installation: chart values, objects and Secrets.
 ///

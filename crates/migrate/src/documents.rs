@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
 
-use crate::field::{Field, Level, Notes, OLD_CONFIG, Object, Place, VALUES};
+use crate::field::{Field, Level, Notes, OLD_CONFIG, Object, Place};
 use crate::installation::is_speaker;
 use crate::render::HEADER;
 use crate::shell::{USE_CLUSTER, parent, quoted, render_with, unrendered};
@@ -16,10 +16,6 @@ use crate::shell::{USE_CLUSTER, parent, quoted, render_with, unrendered};
 /// The kinds that count as MetalLB's also if `apiVersion` has no group.
 const KINDS: [&str; 6] =
     ["IPAddressPool", "AddressPool", "L2Advertisement", "BGPAdvertisement", "BGPPeer", "BFDProfile"];
-
-/// Top-level values of MetalLB's chart. A file with none of them belongs to another chart.
-const VALUE_KEYS: [&str; 7] =
-    ["speaker", "controller", "frrk8s", "loadBalancerClass", "configInline", "prometheus", "crds"];
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -30,22 +26,16 @@ pub struct File {
     pub text: String,
 }
 
-/// The objects that concern MetalLB in these manifests, and in the values of its chart.
-pub fn objects(files: &[File], values: Option<&File>, notes: &Notes) -> Vec<Object> {
+/// The objects that concern MetalLB in these manifests.
+pub fn objects(files: &[File], notes: &Notes) -> Vec<Object> {
     let mut search = Search { notes, found: Vec::new() };
     for file in files {
-        // A directory may also contain the values, and the results of an earlier run.
-        if file.text.starts_with(HEADER) || values.is_some_and(|values| values.text == file.text) {
+        // A directory may also contain the results of an earlier run.
+        if file.text.starts_with(HEADER) {
             continue;
         }
         for (place, value) in parse_documents(file, notes) {
             search.visit_manifest(&value, &place);
-        }
-    }
-
-    if let Some(file) = values {
-        for (place, value) in parse_documents(file, notes) {
-            search.visit_chart_values(&value, &place);
         }
     }
     search.found
@@ -152,37 +142,12 @@ impl Search<'_> {
         } else if let Some(command) = render_command(value) {
             self.notes.add(Level::Loss, place.clone(), format!("{kind} {}", render_with(&command)));
         } else if kind.is_empty() && !value.is_null() {
-            let file = quoted(place.as_ref().map_or("", |(file, _)| file));
-            let text = format!(
-                "skipped, because it is not a Kubernetes object. If it contains values for MetalLB's chart, add \
-                 --values {file}"
-            );
+            let text =
+                format!("skipped, because it is not a Kubernetes object. If it configures MetalLB, {USE_CLUSTER}");
             self.notes.add(Level::Loss, place.clone(), text);
-        } else if !["CustomResourceDefinition", "ClusterServiceVersion"].contains(&kind) {
-            self.report_embedded(value, place);
-        }
-    }
-
-    fn visit_chart_values(&mut self, value: &Value, place: &Place) {
-        // A chart that depends on MetalLB's chart has its values under its name.
-        let values = value.get("metallb").unwrap_or(value);
-        // `helm get values -o yaml` prints null for a release with the defaults.
-        let is_default = values.is_null() || values.as_object().is_some_and(serde_json::Map::is_empty);
-        if !is_default && VALUE_KEYS.iter().all(|key| values.get(key).is_none()) {
-            let text = "does not look like a values file for MetalLB's chart: pass the output of `helm template` with \
-                -f instead";
-            self.notes.add(Level::Error, place.clone(), text.to_owned());
-        }
-
-        self.add(VALUES, values, place, None);
-        if values["configInline"].get("address-pools").is_some() {
-            self.add(OLD_CONFIG, &values["configInline"], place, None);
-        }
-        self.report_embedded(value, place);
-    }
-
-    fn report_embedded(&self, value: &Value, place: &Place) {
-        if value.to_string().contains("metallb.io/v1") {
+        } else if !["CustomResourceDefinition", "ClusterServiceVersion"].contains(&kind)
+            && value.to_string().contains("metallb.io/v1")
+        {
             self.notes.add(Level::Loss, place.clone(), format!("may contain MetalLB objects: {USE_CLUSTER}"));
         }
     }

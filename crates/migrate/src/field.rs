@@ -45,9 +45,6 @@ impl fmt::Display for Note {
 /// The kind of the older configuration, which has all pools and peers in one text.
 pub(crate) const OLD_CONFIG: &str = "ConfigMap";
 
-/// The kind of the values of MetalLB's chart.
-pub(crate) const VALUES: &str = "Helm values";
-
 /// An object that concerns MetalLB.
 #[derive(Debug, Clone)]
 pub struct Object {

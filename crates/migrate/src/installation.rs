@@ -1,9 +1,9 @@
-//! How MetalLB is installed: by its DaemonSet, the values of its chart, or the object of its operator.
+//! How MetalLB is installed: by its DaemonSet, or by the object of its operator.
 
 use ironlb_translate::other_load_balancer::daemon_set;
 use serde_json::{Value, json};
 
-use crate::field::{Field, VALUES};
+use crate::field::Field;
 
 /// MetalLB's implementation of BGP. The defaults differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,9 +50,6 @@ fn container(daemon_set: &Value) -> Option<&Value> {
 pub(crate) fn read(objects: &[Field<'_>]) -> Installation {
     let of_kind = |kind: &'static str| objects.iter().filter(move |root| root.object.kind == kind);
     let mut installation = Installation::default();
-    for root in of_kind(VALUES) {
-        installation.read_chart_values(root);
-    }
     for root in of_kind("MetalLB") {
         installation.read_operator_object(root);
     }
@@ -63,21 +60,6 @@ pub(crate) fn read(objects: &[Field<'_>]) -> Installation {
 }
 
 impl Installation {
-    fn read_chart_values(&mut self, root: &Field<'_>) {
-        let speaker = &root.value["speaker"];
-        if speaker["enabled"] == false || speaker["extraArgs"].as_array().is_some_and(|all| !all.is_empty()) {
-            root.report_loss(
-                "speaker.enabled and speaker.extraArgs are not read: pass the output of `helm template` with -f \
-                 instead",
-            );
-        }
-
-        let class = root.value["loadBalancerClass"].as_str();
-        let ignores_label = speaker["ignoreExcludeLB"] == true;
-        self.set_speakers(root, class, speaker_values(speaker, ignores_label));
-        self.mode = mode_of_chart(root.value).or(self.mode);
-    }
-
     fn read_operator_object(&mut self, root: &Field<'_>) {
         let spec = &root.value["spec"];
         let pod = json!({"nodeSelector": spec["nodeSelector"], "affinity": spec["speakerConfig"]["affinity"]});
@@ -150,21 +132,6 @@ fn command_line_words(container: &Value) -> Vec<&str> {
 fn word_after<'a>(flag: &str, words: &[&'a str]) -> Option<&'a str> {
     let position = words.iter().position(|word| *word == flag)?;
     words.get(position + 1).copied()
-}
-
-/// `None` if the chart's default applies, because that depends on its version.
-fn mode_of_chart(values: &Value) -> Option<Mode> {
-    let frr_k8s = &values["frrk8s"];
-    let frr = &values["speaker"]["frr"];
-    if frr_k8s["enabled"] == true || frr_k8s["external"] == true {
-        Some(Mode::FrrK8s)
-    } else if frr["enabled"] == true {
-        Some(Mode::Frr)
-    } else if frr_k8s["enabled"] == false && frr["enabled"] == false {
-        Some(Mode::Native)
-    } else {
-        None
-    }
 }
 
 fn parse_mode(name: &str) -> Mode {

@@ -36,10 +36,9 @@ fn speaker(mode: &str, version: &str, arguments: &[&str]) -> String {
         .to_string()
 }
 
-/// The file `named.yaml` is passed with `--values`.
 fn objects(files: &[(&str, &str)], notes: &Notes) -> Vec<Object> {
     let files: Vec<_> = files.iter().map(|(path, text)| File { path: path.into(), text: (*text).to_owned() }).collect();
-    documents::objects(&files, files.iter().find(|file| file.path.ends_with("named.yaml")), notes)
+    documents::objects(&files, notes)
 }
 
 fn of_files(files: &[(&str, &str)], cluster: Option<&Cluster>) -> Converted {
@@ -622,16 +621,11 @@ address-pools:
 - {name: lan, protocol: layer2, addresses: [10.0.1.0/24], auto-assign: false, avoid-buggy-ips: true}
 - {name: routed, protocol: bgp, addresses: [10.0.2.0/24], bgp-advertisements: [{aggregation-length: 24, localpref: 7, communities: [mine]}]}";
 
-    for (file, holder) in [
-        ("a.yaml", json!({"kind": "ConfigMap", "data": {"config": config}})),
-        ("named.yaml", json!({"configInline": parsed(config)})),
-    ] {
-        let cluster = Cluster { services: Some(Vec::new()), ..Cluster::default() };
-        let old = of_files(&[(file, &holder.to_string()), ("b.yaml", &speaker("", "0.12.1", &[]))], Some(&cluster));
-
-        assert_eq!(old.objects, new.objects);
-        assert_notes(file, &old, Level::Loss, &[]);
-    }
+    let config_map = json!({"kind": "ConfigMap", "data": {"config": config}}).to_string();
+    let cluster = Cluster { services: Some(Vec::new()), ..Cluster::default() };
+    let old = of_files(&[("a.yaml", &config_map), ("b.yaml", &speaker("", "0.12.1", &[]))], Some(&cluster));
+    assert_eq!(old.objects, new.objects);
+    assert_notes("ConfigMap", &old, Level::Loss, &[]);
 
     let old = of_lines(&[
         "AddressPool lan {protocol: layer2, addresses: [10.0.1.0/24], autoAssign: false, avoidBuggyIPs: true}",

@@ -61,7 +61,7 @@ fn sorted_entries(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
     fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
 }
 
-pub(super) fn file(path: &Path) -> anyhow::Result<File> {
+fn file(path: &Path) -> anyhow::Result<File> {
     let mut bytes = Vec::new();
     let read = if path == Path::new("-") { io::stdin().read_to_end(&mut bytes).map(|_| bytes) } else { fs::read(path) };
     let bytes = read.with_context(|| format!("cannot read {}", path.display()))?;

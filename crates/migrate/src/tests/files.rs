@@ -106,8 +106,7 @@ fn an_unrendered_file_is_refused_with_the_command_that_renders_it() {
         ("b.yaml", &pool("${RANGE}"), "`envsubst < 'b.yaml'`"),
         ("b.yaml", &in_namespace("$NS", PEER), "`envsubst < 'b.yaml'`"),
         ("-", &yaml(&["BFDProfile f {minimumTtl: $TTL}"]), "`envsubst`"),
-        ("named.yaml", "loadBalancerClass: $CLASS", "`envsubst < 'named.yaml'`"),
-        ("named.yaml", "alias: {loadBalancerClass: c}", "`helm template`"),
+        ("b.yaml", &speaker("", "0.15.2", &["--lb-class=$CLASS"]), "`envsubst < 'b.yaml'`"),
     ] {
         let converted = beside_complete((path, text));
 
@@ -128,7 +127,7 @@ fn a_document_that_may_change_metallb_counts_as_lost() {
         (object("ApplicationSet", ""), "`argocd app manifests APPLICATION`"),
         (object("Kustomization", "path: ./lb"), "`flux build kustomization 'metallb' -n 'cd' --path './lb'`"),
         (object("Policy", "objects: [apiVersion: metallb.io/v1beta1]"), "may contain MetalLB objects"),
-        ("loadBalancerClass: c".to_owned(), "add --values 'metallb/b.yaml'"),
+        ("loadBalancerClass: c".to_owned(), "not a Kubernetes object"),
         ("{kind: BFDProfile, metadata: {name: f}}".to_owned(), "BFDProfile f apiVersion"),
         (speaker("", "0.15.2", &["--ignore-exclude-lb"]), "overrides speaker settings"),
     ] {
@@ -140,37 +139,24 @@ fn a_document_that_may_change_metallb_counts_as_lost() {
 }
 
 #[test]
-fn a_named_values_file_gives_class_and_nodes() {
-    const OWN: &str = "{loadBalancerClass: c, speaker: {nodeSelector: {a: x}}}";
-    for values in [OWN, &format!("metallb: {OWN}")] {
-        let converted = of_files(&[("a.yaml", &yaml(&[POOL, "L2Advertisement l {}"])), ("named.yaml", values)], None);
-        assert_notes(values, &converted, Level::Loss, &[]);
-        assert_eq!(converted.class.as_deref(), Some("c"));
-        assert_eq!(converted.values["speaker"], parsed(OWN)["speaker"]);
-    }
-}
-
-#[test]
 fn nothing_is_lost_only_if_the_files_show_speakers_and_announcements() {
     const ROUTED: &str = "BGPAdvertisement b {}";
     let frr = speaker("frr", "0.15.2", &[]);
-    let table: &[(&str, &[&str], &str, &[&str])] = &[
-        ("complete", &[&frr, ROUTED, PEER], "", &[]),
-        ("default values", &["L2Advertisement l {}"], "null", &[]),
-        ("no speakers", &["L2Advertisement l {}"], "", &["speakers were not found"]),
-        ("disabled speakers", &["L2Advertisement l {}"], "speaker: {enabled: false}", &["speaker.enabled"]),
-        ("two classes", &[&frr, "L2Advertisement l {}"], "loadBalancerClass: c", &["overrides speaker settings"]),
-        ("extra arguments", &["L2Advertisement l {}"], "speaker: {extraArgs: [--lb-class=c]}", &["`helm template`"]),
-        ("BGP without a DaemonSet", &[ROUTED, PEER], "{}", &["mode and version"]),
-        ("no advertisement", &[&frr], "", &["no advertisement names this pool"]),
-        ("no peer", &[&frr, ROUTED], "", &["there is no BGP peer"]),
-        ("unknown peer", &[&frr, "BGPAdvertisement b {peers: [s]}", PEER], "", &["there is no peer s"]),
-        ("unknown pool", &[&frr, "L2Advertisement l {ipAddressPools: [p, q]}"], "", &["there is no pool q"]),
+    let table: &[(&str, &[&str], &[&str])] = &[
+        ("complete", &[&frr, ROUTED, PEER], &[]),
+        ("the operator's defaults", &["MetalLB m {}", "L2Advertisement l {}"], &[]),
+        ("no speakers", &["L2Advertisement l {}"], &["speakers were not found"]),
+        ("two classes", &[&frr, "MetalLB m {loadBalancerClass: c}", ROUTED, PEER], &["overrides speaker settings"]),
+        ("BGP without a DaemonSet", &["MetalLB m {}", ROUTED, PEER], &["mode and version"]),
+        ("no advertisement", &[&frr], &["no advertisement names this pool"]),
+        ("no peer", &[&frr, ROUTED], &["there is no BGP peer"]),
+        ("unknown peer", &[&frr, "BGPAdvertisement b {peers: [s]}", PEER], &["there is no peer s"]),
+        ("unknown pool", &[&frr, "L2Advertisement l {ipAddressPools: [p, q]}"], &["there is no pool q"]),
     ];
 
-    for (row, lines, values, losses) in table {
+    for (row, lines, losses) in table {
         let text = yaml(&[&[POOL], *lines].concat());
-        assert_notes(row, &of_files(&[("a.yaml", &text), ("named.yaml", values)], None), Level::Loss, losses);
+        assert_notes(row, &of_files(&[("a.yaml", &text)], None), Level::Loss, losses);
     }
 }
 

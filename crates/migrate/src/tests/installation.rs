@@ -2,9 +2,9 @@
 
 use super::*;
 
-/// Converts a pool that is advertised to `peer`. The input has the chart's values, but no DaemonSet.
-fn of_values(values: &str, peer: &str) -> Converted {
-    of_files(&[("a.yaml", &yaml(&[POOL, "BGPAdvertisement b {}", peer])), ("named.yaml", values)], None)
+/// Converts a pool that is advertised to `peer`. The input has the operator's object with this spec, but no DaemonSet.
+fn of_operator(operator: &str, peer: &str) -> Converted {
+    of_files(&[("a.yaml", &yaml(&[POOL, "BGPAdvertisement b {}", peer, &format!("MetalLB m {operator}")]))], None)
 }
 
 fn has_note(converted: &Converted, text: &str) -> bool {
@@ -13,56 +13,51 @@ fn has_note(converted: &Converted, text: &str) -> bool {
 
 #[test]
 fn an_external_peer_gets_multihop_unless_the_input_shows_frr() {
-    for (values, field, multihop) in [
+    for (operator, field, multihop) in [
         ("{}", "", json!({"enabled": true})),
         ("{}", "bfdProfile: f", Value::Null),
         ("{}", "enableGracefulRestart: true", Value::Null),
-        ("speaker: {frr: {enabled: true}}", "", Value::Null),
+        ("{bgpBackend: frr}", "", Value::Null),
     ] {
         let peer = format!("BGPPeer r {{myASN: 1, peerASN: 2, peerAddress: 10.0.0.1, {field}}}");
 
-        let converted = of_values(values, &peer);
+        let converted = of_operator(operator, &peer);
 
-        assert_eq!(spec(&converted, "BgpPeer", "r")["ebgpMultihop"], multihop, "{values} {field}");
+        assert_eq!(spec(&converted, "BgpPeer", "r")["ebgpMultihop"], multihop, "{operator} {field}");
     }
 }
 
 #[test]
-fn values_with_frr_k8s_omit_the_fields_that_it_ignores() {
+fn fields_that_frr_k8s_ignores_are_omitted() {
     let peer = "BGPPeer r {myASN: 1, peerASN: 2, peerAddress: 10.0.0.1, sourceAddress: 10.0.0.2, localASN: 9}";
 
-    for values in ["frrk8s: {enabled: true}", "frrk8s: {external: true}"] {
-        let converted = of_values(values, peer);
+    for operator in ["{bgpBackend: frr-k8s}", "{bgpBackend: frr-k8s-external}"] {
+        let converted = of_operator(operator, peer);
 
         let written = spec(&converted, "BgpPeer", "r");
-        assert_eq!(written["sourceAddress"], Value::Null, "{values}");
-        assert_eq!(written["conf"]["localAs"], Value::Null, "{values}");
-        assert!(has_note(&converted, "With frr-k8s"), "{values}");
+        assert_eq!(written["sourceAddress"], Value::Null, "{operator}");
+        assert_eq!(written["conf"]["localAs"], Value::Null, "{operator}");
+        assert!(has_note(&converted, "With frr-k8s"), "{operator}");
     }
 }
 
 #[test]
-fn values_show_the_native_mode_only_if_they_disable_both_other_modes() {
+fn the_operator_shows_the_native_mode_only_if_it_names_it() {
     struct Row {
-        values: &'static str,
+        operator: &'static str,
         local_pref: Option<u64>,
         losses: &'static [&'static str],
     }
     let rows = [
-        Row {
-            values: "{frrk8s: {enabled: false}, speaker: {frr: {enabled: false}}}",
-            local_pref: Some(0),
-            losses: &[],
-        },
-        Row { values: "frrk8s: {enabled: false}", local_pref: None, losses: &["mode and version"] },
-        Row { values: "speaker: {frr: {enabled: false}}", local_pref: None, losses: &["mode and version"] },
+        Row { operator: "{bgpBackend: native}", local_pref: Some(0), losses: &[] },
+        Row { operator: "{}", local_pref: None, losses: &["mode and version"] },
     ];
 
-    for Row { values, local_pref, losses } in rows {
-        let converted = of_values(values, "BGPPeer r {myASN: 1, peerASN: 1, peerAddress: 10.0.0.1}");
+    for Row { operator, local_pref, losses } in rows {
+        let converted = of_operator(operator, "BGPPeer r {myASN: 1, peerASN: 1, peerAddress: 10.0.0.1}");
 
-        assert_eq!(spec(&converted, "Eip", "p")["bgp"]["localPref"].as_u64(), local_pref, "{values}");
-        assert_notes(values, &converted, Level::Loss, losses);
+        assert_eq!(spec(&converted, "Eip", "p")["bgp"]["localPref"].as_u64(), local_pref, "{operator}");
+        assert_notes(operator, &converted, Level::Loss, losses);
     }
 }
 
