@@ -1,21 +1,26 @@
 //! Finds MetalLB's objects in rendered YAML.
 //!
-//! Only Kustomize, Helm, Flux and Argo CD know what their sources become. So a source gets a note with the command that
-//! renders it.
+//! Only Kustomize, Helm, Flux and Argo CD know what their sources become. So a source gets a note that asks the user
+//! to render it.
 
 use std::path::PathBuf;
 
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
 
-use crate::field::{Field, Level, Notes, OLD_CONFIG, Object, Place};
+use crate::field::{Field, Level, NOT_RENDERED, Notes, OLD_CONFIG, Object, Place, has_placeholder};
 use crate::installation::is_speaker;
 use crate::render::HEADER;
-use crate::shell::{USE_CLUSTER, parent, quoted, render_with, unrendered};
 
 /// The kinds that count as MetalLB's also if `apiVersion` has no group.
 const KINDS: [&str; 6] =
     ["IPAddressPool", "AddressPool", "L2Advertisement", "BGPAdvertisement", "BGPPeer", "BFDProfile"];
+
+/// The files that mark the directory of a kustomization or a chart.
+const SOURCE_FILES: [&str; 4] = ["kustomization.yaml", "kustomization.yml", "Kustomization", "Chart.yaml"];
+
+/// The kinds from which Flux, k3s and Argo CD render manifests.
+const SOURCE_KINDS: [&str; 5] = ["HelmRelease", "Kustomization", "HelmChart", "Application", "ApplicationSet"];
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -66,8 +71,8 @@ pub fn objects_of_cluster(values: &[Value], notes: &Notes) -> Vec<Object> {
 /// The documents of a file. Each one that is not rendered YAML gets an error instead.
 fn parse_documents(file: &File, notes: &Notes) -> Vec<(Place, Value)> {
     let name = file.path.display().to_string();
-    if let Some(tool) = tool_that_renders(file) {
-        notes.add(Level::Error, Some((name, 1)), render_with(&format!("{tool} {}", parent(&file.path))));
+    if SOURCE_FILES.iter().any(|source| file.path.ends_with(source)) {
+        notes.add(Level::Error, Some((name, 1)), NOT_RENDERED.to_owned());
         return Vec::new();
     }
 
@@ -78,27 +83,16 @@ fn parse_documents(file: &File, notes: &Notes) -> Vec<(Place, Value)> {
         match parse(&document) {
             // The conversion reads no Secret, so a Secret may stay encrypted.
             Ok(value) if value["sops"].is_object() && value["kind"] != "Secret" => {
-                notes.add(Level::Error, place, render_with(&format!("sops -d {}", quoted(&name))));
+                notes.add(Level::Error, place, NOT_RENDERED.to_owned());
             }
             Ok(value) => documents.push((place, value)),
             Err(cause) => {
-                let (line, text) = syntax_error(&name, &document, &cause);
+                let (line, text) = syntax_error(&document, &cause);
                 notes.add(Level::Error, Some((name.clone(), lines_before + line)), text);
             }
         }
     }
     documents
-}
-
-/// The command for the directory of a kustomization or a chart. `None` for other files.
-fn tool_that_renders(file: &File) -> Option<&'static str> {
-    match file.path.file_name()?.to_str()? {
-        "kustomization.yaml" | "kustomization.yml" | "Kustomization" => {
-            Some(if file.text.contains("helmCharts") { "kubectl kustomize --enable-helm" } else { "kubectl kustomize" })
-        }
-        "Chart.yaml" => Some("helm template"),
-        _ => None,
-    }
 }
 
 struct Search<'a> {
@@ -137,18 +131,18 @@ impl Search<'_> {
 
     /// Reports a document that is not an object of MetalLB, but may produce or contain some.
     fn report_hidden_objects(&self, kind: &str, value: &Value, place: &Place) {
+        let report = |level, text| self.notes.add(level, place.clone(), text);
         if api_group(value) == Some("kustomize.config.k8s.io") {
-            self.notes.add(Level::Error, place.clone(), render_with("kubectl kustomize DIRECTORY"));
-        } else if let Some(command) = render_command(value) {
-            self.notes.add(Level::Loss, place.clone(), format!("{kind} {}", render_with(&command)));
+            report(Level::Error, NOT_RENDERED.to_owned());
+        } else if SOURCE_KINDS.contains(&kind) && mentions_metallb(value) {
+            report(Level::Loss, format!("{kind} {NOT_RENDERED}"));
         } else if kind.is_empty() && !value.is_null() {
-            let text =
-                format!("skipped, because it is not a Kubernetes object. If it configures MetalLB, {USE_CLUSTER}");
-            self.notes.add(Level::Loss, place.clone(), text);
+            let text = "skipped, because it is not a Kubernetes object";
+            report(Level::Loss, format!("{text}. If it configures MetalLB, it {NOT_RENDERED}"));
         } else if !["CustomResourceDefinition", "ClusterServiceVersion"].contains(&kind)
             && value.to_string().contains("metallb.io/v1")
         {
-            self.notes.add(Level::Loss, place.clone(), format!("may contain MetalLB objects: {USE_CLUSTER}"));
+            report(Level::Loss, format!("may contain MetalLB objects. If so, it {NOT_RENDERED}"));
         }
     }
 
@@ -163,42 +157,9 @@ fn api_group(object: &Value) -> Option<&str> {
     Some(group)
 }
 
-/// The command that prints the manifests of an object of Flux, k3s or Argo CD, if the object mentions MetalLB.
-fn render_command(object: &Value) -> Option<String> {
-    let name = object["metadata"]["name"].as_str()?;
-    let namespace = object["metadata"]["namespace"].as_str();
-    let spec = &object["spec"];
-
-    let command = match object["kind"].as_str()? {
-        "HelmRelease" => helm_command(&flux_release_name(name, spec), spec["storageNamespace"].as_str().or(namespace)),
-        "HelmChart" => helm_command(name, spec["targetNamespace"].as_str().or(namespace)),
-        "Application" => format!("argocd app manifests {}", quoted(name)),
-        "ApplicationSet" => "argocd app manifests APPLICATION".to_owned(),
-        "Kustomization" => {
-            let path = quoted(spec["path"].as_str().unwrap_or("."));
-            format!("flux build kustomization {} -n {} --path {path}", quoted(name), namespace_argument(namespace))
-        }
-        _ => return None,
-    };
-
+fn mentions_metallb(object: &Value) -> bool {
     let text = object.to_string();
-    KINDS.iter().chain(&["metallb"]).any(|word| text.contains(word)).then_some(command)
-}
-
-fn flux_release_name(name: &str, spec: &Value) -> String {
-    match (spec["releaseName"].as_str(), spec["targetNamespace"].as_str()) {
-        (Some(release), _) => release.to_owned(),
-        (None, Some(target)) => format!("{target}-{name}"),
-        (None, None) => name.to_owned(),
-    }
-}
-
-fn helm_command(release: &str, namespace: Option<&str>) -> String {
-    format!("helm get manifest {} -n {}", quoted(release), namespace_argument(namespace))
-}
-
-fn namespace_argument(namespace: Option<&str>) -> String {
-    namespace.map_or_else(|| "NAMESPACE".to_owned(), quoted)
+    KINDS.iter().chain(&["metallb"]).any(|word| text.contains(word))
 }
 
 /// Parses as kubectl does: of two equal keys the last wins.
@@ -208,14 +169,11 @@ fn parse(text: &str) -> Result<Value, serde_saphyr::Error> {
 }
 
 /// The line and the message for a document that is not YAML.
-fn syntax_error(file: &str, document: &str, error: &serde_saphyr::Error) -> (u64, String) {
+fn syntax_error(document: &str, error: &serde_saphyr::Error) -> (u64, String) {
     // A template is rarely valid YAML, and needs other advice.
     for (number, line) in (1..).zip(document.lines()) {
-        if is_content(line)
-            && line.contains(['{', '%'])
-            && let Some(message) = unrendered(file, line)
-        {
-            return (number, message);
+        if is_content(line) && line.contains(['{', '%']) && has_placeholder(line) {
+            return (number, NOT_RENDERED.to_owned());
         }
     }
 

@@ -8,8 +8,6 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::shell::unrendered;
-
 /// A file and a line. `None` for an object of the cluster.
 pub type Place = Option<(String, u64)>;
 
@@ -44,6 +42,14 @@ impl fmt::Display for Note {
 
 /// The kind of the older configuration, which has all pools and peers in one text.
 pub(crate) const OLD_CONFIG: &str = "ConfigMap";
+
+/// The note for all input that another tool must render or decrypt first.
+pub(crate) const NOT_RENDERED: &str = "is not rendered: render it first, or omit -f to read from the cluster";
+
+/// True if the text has a mark of a template, or a variable.
+pub(crate) fn has_placeholder(text: &str) -> bool {
+    ["{{", "{%", "<%", "#%", "%{", "$"].iter().any(|mark| text.contains(mark))
+}
 
 /// An object that concerns MetalLB.
 #[derive(Debug, Clone)]
@@ -160,7 +166,7 @@ impl<'a> Field<'a> {
                 self.error("appears to include a password: check the colon and the indentation of the next line");
                 None
             }
-            Value::String(text) if self.why_unrendered(text).is_none() => {
+            Value::String(text) if !self.is_unrendered(text) => {
                 let text = text.trim();
                 (!text.is_empty()).then(|| text.to_owned())
             }
@@ -223,27 +229,25 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Reports an error, unless the field is absent. A template gets the command that renders it instead.
+    /// Reports an error, unless the field is absent.
     pub(crate) fn expected(&self, what: &str) {
-        if self.value.is_null() {
-            return;
-        }
-        match self.value.as_str().and_then(|text| self.why_unrendered(text)) {
-            Some(message) => self.error(&message),
-            None => self.error(&format!("must be {what}")),
+        if self.value.as_str().is_some_and(|text| self.is_unrendered(text)) {
+            self.error(NOT_RENDERED);
+        } else if !self.value.is_null() {
+            self.error(&format!("must be {what}"));
         }
     }
 
     /// Reports an error if this text of the field has a template or a variable.
     pub(crate) fn require_rendered(&self, text: &str) {
-        if let Some(message) = self.why_unrendered(text) {
-            self.error(&message);
+        if self.is_unrendered(text) {
+            self.error(NOT_RENDERED);
         }
     }
 
-    fn why_unrendered(&self, text: &str) -> Option<String> {
-        let (file, _) = self.object.place.as_ref()?;
-        unrendered(file, text)
+    /// True if the text has a placeholder and comes from a file. An object of the cluster is always rendered.
+    fn is_unrendered(&self, text: &str) -> bool {
+        self.object.place.is_some() && has_placeholder(text)
     }
 
     /// Reports an error if the field is absent or empty.

@@ -91,26 +91,25 @@ fn other_objects_do_no_harm() {
 }
 
 #[test]
-fn an_unrendered_file_is_refused_with_the_command_that_renders_it() {
+fn an_unrendered_file_is_refused() {
     let pool = |range| LONG.replace("name: p", "name: q").replace("10.0.0.", "10.0.9.").replace("10.0.1.0/24", range);
 
-    for (path, text, command) in [
-        ("my k/kustomization.yaml", "resources: [a.yaml]", "`kubectl kustomize 'my k'`"),
-        ("Kustomization", "helmCharts: []", "`kubectl kustomize --enable-helm '.'`"),
-        ("-", "{apiVersion: kustomize.config.k8s.io/v1beta1, kind: Kustomization}", "`kubectl kustomize DIRECTORY`"),
-        ("c/Chart.yaml", "name: c", "`helm template 'c'`"),
-        ("c/templates/b.yaml", &pool("{{ .Values.range }}"), "`helm template 'c'`"),
-        ("c/templates/b.yaml", &pool("'{{ .Values.range }}'"), "`helm template 'c'`"),
-        ("c/templates/b.yaml.j2", &pool("{{ range }}"), "b.yaml.j2:11: is a template"),
-        ("b.yaml", "{kind: x, sops: {version: 3}}", "`sops -d 'b.yaml'`"),
-        ("b.yaml", &pool("${RANGE}"), "`envsubst < 'b.yaml'`"),
-        ("b.yaml", &in_namespace("$NS", PEER), "`envsubst < 'b.yaml'`"),
-        ("-", &yaml(&["BFDProfile f {minimumTtl: $TTL}"]), "`envsubst`"),
-        ("b.yaml", &speaker("", "0.15.2", &["--lb-class=$CLASS"]), "`envsubst < 'b.yaml'`"),
+    for (path, text) in [
+        ("my k/kustomization.yaml", "resources: [a.yaml]"),
+        ("Kustomization", "resources: [a.yaml]"),
+        ("-", "{apiVersion: kustomize.config.k8s.io/v1beta1, kind: Kustomization}"),
+        ("c/Chart.yaml", "name: c"),
+        ("c/templates/b.yaml", &pool("{{ .Values.range }}")),
+        ("c/templates/b.yaml", &pool("'{{ .Values.range }}'")),
+        ("b.yaml", "{kind: x, sops: {version: 3}}"),
+        ("b.yaml", &pool("${RANGE}")),
+        ("b.yaml", &in_namespace("$NS", PEER)),
+        ("-", &yaml(&["BFDProfile f {minimumTtl: $TTL}"])),
+        ("b.yaml", &speaker("", "0.15.2", &["--lb-class=$CLASS"])),
     ] {
         let converted = beside_complete((path, text));
 
-        assert_first(&converted, Level::Error, command);
+        assert_first(&converted, Level::Error, "is not rendered: render it first");
     }
 }
 
@@ -119,13 +118,11 @@ fn a_document_that_may_change_metallb_counts_as_lost() {
     let object = |kind, spec| format!("{{kind: {kind}, metadata: {{name: metallb, namespace: cd}}, spec: {{{spec}}}}}");
 
     for (text, loss) in [
-        (object("HelmRelease", "values: {loadBalancerClass: c}"), "`helm get manifest 'metallb' -n 'cd'`"),
-        (object("HelmRelease", "targetNamespace: lb"), "`helm get manifest 'lb-metallb' -n 'cd'`"),
-        (object("HelmRelease", "releaseName: r, storageNamespace: s"), "`helm get manifest 'r' -n 's'`"),
-        (object("HelmChart", "targetNamespace: lb"), "`helm get manifest 'metallb' -n 'lb'`"),
-        (object("Application", ""), "`argocd app manifests 'metallb'`"),
-        (object("ApplicationSet", ""), "`argocd app manifests APPLICATION`"),
-        (object("Kustomization", "path: ./lb"), "`flux build kustomization 'metallb' -n 'cd' --path './lb'`"),
+        (object("HelmRelease", "values: {loadBalancerClass: c}"), "HelmRelease is not rendered"),
+        (object("HelmChart", ""), "HelmChart is not rendered"),
+        (object("Application", ""), "Application is not rendered"),
+        (object("ApplicationSet", ""), "ApplicationSet is not rendered"),
+        (object("Kustomization", "path: ./lb"), "Kustomization is not rendered"),
         (object("Policy", "objects: [apiVersion: metallb.io/v1beta1]"), "may contain MetalLB objects"),
         ("loadBalancerClass: c".to_owned(), "not a Kubernetes object"),
         ("{kind: BFDProfile, metadata: {name: f}}".to_owned(), "BFDProfile f apiVersion"),
