@@ -36,8 +36,8 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     info!(version, commit, pod = pod_name, namespace = cluster.namespace, "starting controller");
 
     let mut tasks = JoinSet::new();
-    let readiness = Readiness::new();
-    let gate = readiness.gate("watches");
+    let readiness = Readiness::new("watches");
+    let gate = readiness.gate();
     let mut metrics = Metrics::new(version, commit, None);
     log.add_metrics_to(&mut metrics);
 

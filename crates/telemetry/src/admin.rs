@@ -272,10 +272,7 @@ async fn readyz(State(shared): State<Shared>) -> (StatusCode, String) {
     if shared.readiness.is_ready() {
         return (StatusCode::OK, "ok\n".to_owned());
     }
-    let closed = shared.readiness.closed_gates();
-    let body =
-        if closed.is_empty() { "not started\n".to_owned() } else { format!("waiting for: {}\n", closed.join(", ")) };
-    (StatusCode::SERVICE_UNAVAILABLE, body)
+    (StatusCode::SERVICE_UNAVAILABLE, format!("waiting for: {}\n", shared.readiness.waits_for))
 }
 
 async fn scrape(State(shared): State<Shared>) -> impl IntoResponse {

@@ -3,7 +3,7 @@
 //! - [`start_logging`] starts the log; [`LogLimit`] keeps routers from flooding it;
 //! - [`Metrics`] is the registry. Each crate has tables of [`Metric`]s, and adds each with its source. Nothing is
 //!   global, so tests do not share counters;
-//! - [`Readiness`] is a set of named [`Gate`]s. The process is ready when all gates are open;
+//! - [`Readiness`] says whether the process is ready. It is ready while its [`Gate`] is open;
 //! - [`Liveness`] pings the loops of the process. The process is live while each loop answers its [`Pings`];
 //! - [`AdminServer`] serves `/healthz`, `/readyz` and `/metrics` over HTTP on a unix socket or a TCP port;
 //! - [`probe()`] sends a request to that socket, for `ironlb probe live` and `ironlb probe ready`.
@@ -19,7 +19,7 @@
 //! This crate does not decide when the process is ready or when it ends, and it exports no traces.
 //!
 //! Invariants:
-//! - a gate is closed until its owner opens it, and closed again when its owner ends;
+//! - the gate is closed until its owner opens it, and closed again when its owner ends;
 //! - the TCP port holds a limited number of connections, each for a limited time;
 //! - nothing here ends the process.
 //!

@@ -56,16 +56,15 @@ async fn probes_use_the_unix_socket() {
     let path = directory.path().join("admin.sock");
     assert!(matches!(asked(&path, Endpoint::Live).await, Err(ProbeError::Unreachable { .. })));
 
-    let readiness = Readiness::new();
+    let readiness = Readiness::new("watches");
     let (serving, shutdown) = start(AdminServer::bind_unix(&path).unwrap(), &readiness);
     asked(&path, Endpoint::Live).await.unwrap();
-    assert_eq!(asked(&path, Endpoint::Ready).await.unwrap_err().to_string(), "not ready: not started");
-    let (store, socket) = (readiness.gate("store"), readiness.gate("socket"));
-    let no = asked(&path, Endpoint::Ready).await.unwrap_err().to_string();
-    assert_eq!(no, "not ready: waiting for: socket, store");
-    store.open();
-    socket.open();
+    let gate = readiness.gate();
+    assert_eq!(asked(&path, Endpoint::Ready).await.unwrap_err().to_string(), "not ready: waiting for: watches");
+    gate.open();
     asked(&path, Endpoint::Ready).await.unwrap();
+    drop(gate);
+    assert!(asked(&path, Endpoint::Ready).await.is_err(), "the owner of the gate has ended");
 
     shutdown.cancel();
     serving.await.unwrap();
@@ -80,7 +79,7 @@ async fn stuck_loop_fails_the_liveness_probe() {
     tokio::time::pause();
     liveness.watch().await;
     tokio::time::resume();
-    let router = admin_router(Readiness::new(), liveness, Arc::new(Metrics::new("1.2.3", "abcdef0", None)));
+    let router = admin_router(Readiness::new("watches"), liveness, Arc::new(Metrics::new("1.2.3", "abcdef0", None)));
     tokio::spawn(AdminServer::bind_unix(&path).unwrap().serve(router, CancellationToken::new()));
     assert_eq!(asked(&path, Endpoint::Live).await.unwrap_err().to_string(), "not live: stuck: hellos");
     pings.answer().await;
@@ -94,7 +93,7 @@ async fn an_abandoned_socket_is_replaced_and_a_used_one_is_not() {
     // A dropped listener of std leaves its file behind, like a killed process.
     drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
     assert!(path.exists());
-    let readiness = Readiness::new();
+    let readiness = Readiness::new("watches");
     let (_serving, _shutdown) = start(AdminServer::bind_unix(&path).unwrap(), &readiness);
     asked(&path, Endpoint::Live).await.unwrap();
 
@@ -115,7 +114,7 @@ async fn an_abandoned_socket_is_replaced_and_a_used_one_is_not() {
 
 #[tokio::test]
 async fn prometheus_scrapes_over_tcp() {
-    let readiness = Readiness::new();
+    let readiness = Readiness::new("watches");
     let server = AdminServer::bind_tcp(([127, 0, 0, 1], 0).into()).await.unwrap();
     let address = server.local_addr().unwrap();
     let (serving, shutdown) = start(server, &readiness);
@@ -147,7 +146,7 @@ async fn is_closed(mut stream: TcpStream) -> bool {
 #[tokio::test]
 async fn idle_connections_are_limited_and_keep_out_neither_probes_nor_scrapes() {
     let directory = tempfile::tempdir().unwrap();
-    let (path, readiness) = (directory.path().join("admin.sock"), Readiness::new());
+    let (path, readiness) = (directory.path().join("admin.sock"), Readiness::new("watches"));
     let _probes = start(AdminServer::bind_unix(&path).unwrap(), &readiness);
     let server = AdminServer::bind_tcp(([127, 0, 0, 1], 0).into()).await.unwrap();
     let address = server.local_addr().unwrap();
@@ -165,7 +164,7 @@ async fn idle_connections_are_limited_and_keep_out_neither_probes_nor_scrapes() 
 async fn no_connection_to_the_metrics_port_stays_open() {
     let server = AdminServer::bind_tcp(([127, 0, 0, 1], 0).into()).await.unwrap();
     let address = server.local_addr().unwrap();
-    let _serving = start(server, &Readiness::new());
+    let _serving = start(server, &Readiness::new("watches"));
     let streams = ["", "GET /metrics HTTP/1.1\r\nHo", "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"].map(|sent| {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.write_all(sent.as_bytes()).unwrap();
@@ -193,7 +192,7 @@ async fn an_answer_that_never_ends_does_not_delay_the_shutdown() {
     let server = AdminServer::bind_tcp(([127, 0, 0, 1], 0).into()).await.unwrap();
     let address = server.local_addr().unwrap();
     let shutdown = CancellationToken::new();
-    let router = router(&Readiness::new()).route("/hang", get(hang));
+    let router = router(&Readiness::new("watches")).route("/hang", get(hang));
     let serving = tokio::spawn(server.serve(router, shutdown.clone()));
 
     let mut stuck = TcpStream::connect(address).unwrap();
@@ -217,7 +216,7 @@ async fn the_metrics_port_is_served_when_the_other_process_frees_it() {
     let shutdown = CancellationToken::new();
     let retry = Duration::from_millis(5);
 
-    let serving = tokio::spawn(serve_when_free(address, retry, router(&Readiness::new()), shutdown.clone()));
+    let serving = tokio::spawn(serve_when_free(address, retry, router(&Readiness::new("watches")), shutdown.clone()));
     // Several attempts fail in this time, and the task continues.
     let ended_early = tokio::time::timeout(retry * 10, async {
         while !serving.is_finished() {
@@ -244,7 +243,8 @@ async fn waiting_for_the_port_ends_with_the_process() {
     let other = TcpListener::bind("127.0.0.1:0").unwrap();
     let shutdown = CancellationToken::new();
     let address = other.local_addr().unwrap();
-    let waiting = serve_when_free(address, Duration::from_secs(3600), router(&Readiness::new()), shutdown.clone());
+    let waiting =
+        serve_when_free(address, Duration::from_secs(3600), router(&Readiness::new("watches")), shutdown.clone());
     shutdown.cancel();
     waiting.await;
 }
@@ -252,7 +252,7 @@ async fn waiting_for_the_port_ends_with_the_process() {
 async fn ipv4_client_reads_metrics() {
     let server = AdminServer::bind_tcp("[::]:0".parse().unwrap()).await.unwrap();
     let address = SocketAddr::from(([127, 0, 0, 1], server.local_addr().unwrap().port()));
-    let _serving = start(server, &Readiness::new());
+    let _serving = start(server, &Readiness::new("watches"));
     assert!(fetched(address, "/metrics").await.starts_with("HTTP/1.1 200"));
 }
 
