@@ -17,13 +17,15 @@ use hyper_util::rt::TokioIo;
 use ironlb_announce::{MissingProxyTables, ProxyAnswer, ProxyProbe};
 use ironlb_host::{clock, essential_task};
 use ironlb_k8s::send_if_changed;
-use ironlb_model::{IpFamily, WallTime};
+use ironlb_model::IpFamily;
 use ironlb_nftables_rules::{ProxyMode, ProxySettings};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
+
+use crate::warning::Warning;
 
 /// The number of requests at the same time. Chosen: kube-proxy is busy when many vips wait.
 const AT_ONCE: usize = 16;
@@ -69,7 +71,7 @@ const fn on_loopback(port: u16) -> [SocketAddr; 2] {
 type Answers = BTreeMap<ProxyProbe, ProxyAnswer>;
 
 /// The families in which a healthy kube-proxy lacks its table, with the time of the discovery.
-pub(crate) type LostRules = Option<(BTreeSet<IpFamily>, WallTime)>;
+pub(crate) type LostRules = Warning<BTreeSet<IpFamily>>;
 
 #[derive(Debug)]
 pub(crate) struct KubeProxy {
@@ -96,7 +98,7 @@ impl KubeProxy {
         });
 
         let (families, needed) = watch::channel(BTreeSet::new());
-        let (found, lost_rules) = watch::channel(None);
+        let (found, lost_rules) = watch::channel(LostRules::default());
         tasks.spawn(async move {
             check_tables(needed, found).await;
             "kube-proxy table checks"
@@ -211,12 +213,11 @@ async fn check_tables(families: watch::Receiver<BTreeSet<IpFamily>>, lost_rules:
         let overdue = tables.update(&lookup.await.unwrap_or_default(), clock::now());
 
         if overdue.is_empty() || !is_healthy_in_nftables_mode(METRICS, HEALTH, BETWEEN_LOOKUPS).await {
-            send_if_changed(&lost_rules, None);
-        } else if lost_rules.borrow().as_ref().is_none_or(|(known, _)| *known != overdue) {
+            lost_rules.send_if_modified(|warning| warning.set(None));
+        } else if lost_rules.send_if_modified(|warning| warning.set(Some(overdue))) {
             warn!(
                 "kube-proxy's nftables table is missing, so clients reach no pod through this node; still announcing"
             );
-            lost_rules.send_replace(Some((overdue, clock::wall_time())));
         }
     }
 }

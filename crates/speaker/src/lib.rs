@@ -31,6 +31,7 @@ mod state_directory;
 mod status;
 #[cfg(test)]
 mod testing;
+mod warning;
 mod worker;
 mod writes;
 

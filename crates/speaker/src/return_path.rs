@@ -1,16 +1,14 @@
-//! Reads the sysctls and routes for [`BadReturnPath`], periodically: the speaker gets no notice when they change.
+//! Reads the sysctls and routes for [`BadReturnPath`](ironlb_announce::BadReturnPath), periodically: the speaker gets
+//! no notice when they change.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
-use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::{Arrivals, BadReturnPath, GatewayProblem, KernelPaths};
-use ironlb_host::clock;
+use ironlb_announce::{Arrivals, KernelPaths};
 use ironlb_host::route::Netlink;
-use ironlb_model::{EipName, InterfaceName, WallTime};
-use tracing::warn;
+use ironlb_model::InterfaceName;
 
 /// Chosen: an administrator who corrects a setting waits this long for the report, and a check takes less than a
 /// millisecond.
@@ -19,39 +17,10 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Further routes are not read. Chosen: a node with a full Internet table has a million.
 const MAX_ROUTES: usize = 10_000;
 
-/// The warning of this node, with the time of its discovery.
-pub(crate) type Warning = Option<(BadReturnPath, WallTime)>;
-
-/// A message for each Eip whose gateway this node cannot use, and the time of the first discovery.
-pub(crate) type UnusableGateways = Option<(BTreeMap<EipName, String>, WallTime)>;
-
 /// Waits for the next check, and returns what the kernel says then.
 pub(crate) async fn next_check(arrivals: Arrivals) -> KernelPaths {
     tokio::time::sleep(INTERVAL).await;
     read(&arrivals).await
-}
-
-/// The warning that follows `before`.
-pub(crate) fn warning(found: Option<BadReturnPath>, before: Warning) -> Warning {
-    let found = found?;
-    if before.as_ref().is_some_and(|(known, _)| *known == found) {
-        return before;
-    }
-
-    warn!(detail = %found, "connections through this node may fail; still announcing");
-    Some((found, clock::wall_time()))
-}
-
-/// The messages that follow `before`.
-pub(crate) fn unusable_gateways(
-    problems: BTreeMap<EipName, (IpAddr, GatewayProblem)>,
-    before: UnusableGateways,
-) -> UnusableGateways {
-    if problems.is_empty() {
-        return None;
-    }
-    let messages = problems.into_iter().map(|(eip, (gateway, problem))| (eip, format!("gateway {gateway}: {problem}")));
-    Some((messages.collect(), before.map_or_else(clock::wall_time, |(_, since)| since)))
 }
 
 /// Leaves out what cannot be read.

@@ -2,6 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ironlb_announce::BadReturnPath;
 use ironlb_api::{
     BlockedPath, OwnedVip, SpeakerForwarding, SpeakerHellos, SpeakerInterface, SpeakerLayer2, SpeakerStatus,
     SummaryInterface, SummarySession, SummaryStatus, UnusableGateway, VipConflict, WithheldVip, compact,
@@ -20,28 +21,35 @@ use crate::bgp::BgpFacts;
 use crate::kernel_answers::KernelAnswers;
 use crate::kube_proxy::LostRules;
 use crate::losses::Instability;
-use crate::return_path::UnusableGateways;
+use crate::warning::Warning;
+
+/// The problems that the worker checks itself.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(crate) struct Warnings {
+    /// Set while the kernel of this node answers for vips.
+    pub(crate) kernel_answers: Warning<KernelAnswers>,
+    /// The sysctls that turn off IP forwarding.
+    pub(crate) disabled_forwarding: Warning<String>,
+    pub(crate) return_path: Warning<BadReturnPath>,
+    /// A message for each Eip whose gateway this node cannot use.
+    pub(crate) unusable_gateways: Warning<BTreeMap<EipName, String>>,
+    pub(crate) unstable: Warning<Instability>,
+}
 
 /// The report of the machine, and what only the kernel, the Secret and the BGP sessions show.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SpeakerFacts {
     pub(crate) report: Arc<Report>,
-    /// Set while the kernel of this node answers for vips.
-    pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
-    /// The sysctls that turn off IP forwarding.
-    pub(crate) disabled_forwarding: Option<(String, WallTime)>,
-    pub(crate) return_path: crate::return_path::Warning,
-    pub(crate) unusable_gateways: UnusableGateways,
-    pub(crate) unstable: Option<(Instability, WallTime)>,
+    pub(crate) warnings: Warnings,
     /// Set if this speaker never had a key, with the time of its start.
     pub(crate) missing_key: Option<(NoKey, WallTime)>,
-    pub(crate) missing_rules: Option<(MissingRules, WallTime)>,
+    pub(crate) missing_rules: Warning<MissingRules>,
     pub(crate) stuck_rules: Option<WallTime>,
     pub(crate) lost_proxy_rules: LostRules,
     /// Set while pod failover avoids the pods of these nodes.
-    pub(crate) avoided: Option<(BTreeMap<NodeName, Outage>, WallTime)>,
+    pub(crate) avoided: Warning<BTreeMap<NodeName, Outage>>,
     /// Set while these nodes do not answer the pings of pod failover.
-    pub(crate) uncovered: Option<(BTreeSet<NodeName>, WallTime)>,
+    pub(crate) uncovered: Warning<BTreeSet<NodeName>>,
     /// Why the SpeakerSummary cannot be written.
     pub(crate) unwritten_summary: Option<(String, WallTime)>,
     /// The error with which the state directory or one of its files has failed.
@@ -69,25 +77,27 @@ impl SpeakerFacts {
 
     /// The conditions about problems.
     pub(crate) fn conditions(&self) -> Vec<Condition> {
+        let warnings = &self.warnings;
         let conditions = [
             self.report.staleness.map(stale),
-            self.kernel_answers.as_ref().map(answered_by_kernel),
-            self.disabled_forwarding.as_ref().map(disabled_forwarding),
-            self.return_path
-                .as_ref()
+            warnings.kernel_answers.get().map(answered_by_kernel),
+            warnings.disabled_forwarding.get().map(disabled_forwarding),
+            warnings
+                .return_path
+                .get()
                 .map(|(cause, since)| problem(Reason::AsymmetricRouting, cause.to_string(), since)),
-            self.unusable_gateways.as_ref().and_then(unusable_gateway),
+            warnings.unusable_gateways.get().and_then(unusable_gateway),
             missing_hellos(&self.report.missing_hellos),
-            self.unstable.as_ref().map(unstable_hellos),
+            warnings.unstable.get().map(unstable_hellos),
             self.missing_key.as_ref().map(missing_key),
             self.report.cluster_link.as_ref().map(missing_carrier),
             self.missing_rules
-                .as_ref()
+                .get()
                 .map(|(cause, since)| problem(Reason::NftablesRulesMissing, cause.to_string(), since)),
             self.stuck_rules.as_ref().map(stuck_rules),
-            self.lost_proxy_rules.as_ref().map(lost_proxy_rules),
-            self.avoided.as_ref().map(pod_failover),
-            self.uncovered.as_ref().map(unanswered_pings),
+            self.lost_proxy_rules.get().map(lost_proxy_rules),
+            self.avoided.get().map(pod_failover),
+            self.uncovered.get().map(unanswered_pings),
             self.unwritten_summary.as_ref().map(unwritten_summary),
             self.unusable_state.as_ref().map(unusable_state),
         ];
@@ -99,6 +109,7 @@ impl SpeakerFacts {
         let report = &self.report.shared;
         let mut conditions = vec![self.ready_condition()];
         conditions.extend(self.conditions());
+        let unusable_gateways = self.warnings.unusable_gateways.cause();
 
         SpeakerStatus {
             version: Some(version.to_owned()),
@@ -112,7 +123,7 @@ impl SpeakerFacts {
             macs: texts(&report.macs),
             other_addresses: texts(&report.other_addresses),
             kube_proxy_answers: report.kube_proxy,
-            unusable_gateways: self.unusable_gateways.as_ref().map(|(all, _)| all.iter().map(gateway_entry).collect()),
+            unusable_gateways: unusable_gateways.map(|all| all.iter().map(gateway_entry).collect()),
             key_id: report.key_id.clone(),
             layer2: Some(self.layer2_status()),
             forwarding: Some(SpeakerForwarding {
@@ -158,8 +169,8 @@ impl SpeakerFacts {
     }
 }
 
-pub(crate) fn summary(report: &SpeakerReport, unusable: &UnusableGateways) -> SpeakerSummary {
-    let unusable_gateways = unusable.iter().flat_map(|(messages, _)| messages.keys().cloned()).collect();
+pub(crate) fn summary(report: &SpeakerReport, unusable: Option<&BTreeMap<EipName, String>>) -> SpeakerSummary {
+    let unusable_gateways = unusable.into_iter().flat_map(BTreeMap::keys).cloned().collect();
     SpeakerSummary { unusable_gateways, ..report.into() }
 }
 
@@ -468,8 +479,7 @@ mod tests {
             conflicts: vec![ReportedConflict { vip: owned, mac, last_heard: WallTime(1) }],
         };
 
-        let unusable = Some((report.unusable_gateways.clone(), WallTime(1)));
-        let status = Some(summary_status(&summary(&report, &unusable)));
+        let status = Some(summary_status(&summary(&report, Some(&report.unusable_gateways))));
         let read = Summaries::read(ironlb_api::SpeakerSummary { status, ..Default::default() });
         assert_eq!(read.value, Some(SpeakerSummary::from(&report)));
     }

@@ -1,6 +1,7 @@
 //! The slow work of the speaker, outside the thread of the hellos: it makes snapshots, looks up routes, exports the
 //! routes of each BGP session, and builds and writes statuses and files.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use crate::losses::{Instability, Losses};
 use crate::metrics::SpeakerMetrics;
 use crate::return_path;
 use crate::rules::NodeRules;
-use crate::status::{SpeakerFacts, summary};
+use crate::status::{SpeakerFacts, Warnings, summary};
 use crate::writes::{Content, Target, Writes};
 
 /// The outputs of the machine that are slow.
@@ -70,15 +71,8 @@ struct Worker {
     reducer: Reducer<Endpoints>,
     /// `None` while this speaker does not announce.
     decision: Option<Arc<Decision>>,
-    /// Set while the kernel of this node answers for vips, with the time of its discovery.
-    kernel_answers: Option<(KernelAnswers, WallTime)>,
-    /// The sysctls that turn off IP forwarding, with the time of the discovery.
-    disabled_forwarding: Option<(String, WallTime)>,
-    return_path: return_path::Warning,
-    unusable_gateways: return_path::UnusableGateways,
     losses: Losses,
-    /// With the time of the discovery.
-    unstable: Option<(Instability, WallTime)>,
+    warnings: Warnings,
 }
 
 /// Runs until the loop of the machine has ended.
@@ -92,12 +86,8 @@ pub(crate) async fn run(context: Context) {
         snapshot: None,
         reducer: Reducer::default(),
         decision: None,
-        kernel_answers: None,
-        disabled_forwarding: None,
-        return_path: None,
-        unusable_gateways: None,
         losses: Losses::default(),
-        unstable: None,
+        warnings: Warnings::default(),
     };
 
     let mut kernel_paths = pin!(this.read_kernel_paths());
@@ -283,19 +273,15 @@ impl Worker {
     fn check_kernel_answers(&mut self) -> bool {
         let Some(decision) = &self.decision else { return false };
         let found = kernel_answers::of(&self.context.layer2.interfaces().borrow(), &decision.step.announcements);
-        if found.as_ref() == self.kernel_answers.as_ref().map(|(known, _)| known) {
-            return false;
-        }
-
-        if let Some(KernelAnswers { bound_to, on }) = &found {
+        let has_changed = self.warnings.kernel_answers.set(found);
+        if has_changed && let Some(KernelAnswers { bound_to, on }) = self.warnings.kernel_answers.cause() {
             warn!(
                 iface = %on, bound_to = %bound_to,
                 "this node's kernel answers ARP requests for Service addresses; set ipvs.strictARP in the kube-proxy \
                  configuration"
             );
         }
-        self.kernel_answers = found.map(|found| (found, clock::wall_time()));
-        true
+        has_changed
     }
 
     /// True if the warning has changed.
@@ -304,35 +290,24 @@ impl Worker {
         let is_off = |path: &str| return_path::read_sysctl(path) == Some(0);
         let disabled =
             disabled_forwarding(&decision.step.announcements, &decision.report.shared, &decision.interfaces, is_off);
-        let found = (!disabled.is_empty()).then(|| disabled.join(", "));
-        if found.as_ref() == self.disabled_forwarding.as_ref().map(|(known, _)| known) {
-            return false;
-        }
-
-        if let Some(sysctls) = &found {
+        let has_changed = self.warnings.disabled_forwarding.set((!disabled.is_empty()).then(|| disabled.join(", ")));
+        if has_changed && let Some(sysctls) = self.warnings.disabled_forwarding.cause() {
             warn!(sysctls, "IP forwarding is off, so clients reach no pod through this node; still announcing");
         }
-        self.disabled_forwarding = found.map(|found| (found, clock::wall_time()));
-        true
+        has_changed
     }
 
     /// True if the warning has changed.
     fn check_losses(&mut self) -> bool {
-        let before = self.unstable.take();
         let nodes = self.losses.refresh_unstable(clock::now());
         let own_links = self.decision.as_ref().map(|decision| decision.report.lossy_links.clone()).unwrap_or_default();
-        let since = before.as_ref().map_or_else(clock::wall_time, |(_, since)| *since);
-        self.unstable = Instability::of(own_links, nodes).map(|cause| (cause, since));
-        if self.unstable == before {
-            return false;
-        }
-
-        if let Some((Instability::OwnLinks(interfaces), _)) = &self.unstable {
+        let has_changed = self.warnings.unstable.set(Instability::of(own_links, nodes));
+        if has_changed && let Some(Instability::OwnLinks(interfaces)) = self.warnings.unstable.cause() {
             for interface in interfaces {
                 warn!(iface = %interface, "this node's link loses frames; preferring nodes with a good link");
             }
         }
-        true
+        has_changed
     }
 
     fn read_kernel_paths(&self) -> impl Future<Output = KernelPaths> + use<> {
@@ -346,15 +321,18 @@ impl Worker {
         let interfaces = Arc::clone(&self.context.layer2.interfaces().borrow());
         let rules = self.context.rules.status.borrow().clone();
 
-        let warning =
-            return_path::warning(BadReturnPath::find(&decided.arrivals, &interfaces, kernel), self.return_path.clone());
-        let problems = decided.gateways.problems(&interfaces, kernel, |gateway| rules.problem_with(gateway));
-        let unusable = return_path::unusable_gateways(problems, self.unusable_gateways.clone());
+        let has_changed = self.warnings.return_path.set(BadReturnPath::find(&decided.arrivals, &interfaces, kernel));
+        if has_changed && let Some(cause) = self.warnings.return_path.cause() {
+            warn!(detail = %cause, "connections through this node may fail; still announcing");
+        }
 
-        let has_changed = warning != self.return_path || unusable != self.unusable_gateways;
-        self.return_path = warning;
-        self.unusable_gateways = unusable;
-        has_changed
+        let problems = decided.gateways.problems(&interfaces, kernel, |gateway| rules.problem_with(gateway));
+        let mut messages = BTreeMap::new();
+        for (eip, (gateway, problem)) in problems {
+            messages.insert(eip, format!("gateway {gateway}: {problem}"));
+        }
+        let have_gateways_changed = self.warnings.unusable_gateways.set((!messages.is_empty()).then_some(messages));
+        has_changed || have_gateways_changed
     }
 
     fn close_bgp(&mut self, keeps_routes: bool) {
@@ -381,7 +359,7 @@ impl Worker {
         let facts = self.speaker_facts(decision);
         self.context.metrics.report(Some((&decision.step.announcements, &facts)));
 
-        let summary = summary(&decision.report.shared, &self.unusable_gateways);
+        let summary = summary(&decision.report.shared, self.warnings.unusable_gateways.cause());
         let mut wanted = vec![(Target::Summary, Content::Summary(Box::new(summary)))];
         if !decision.keeps_last_report {
             wanted.push((Target::Speaker, Content::Speaker(Box::new(facts))));
@@ -396,7 +374,7 @@ impl Worker {
     /// decision, and the next speaker reports.
     async fn write_last_report(self) {
         let Some(decision) = &self.decision else { return };
-        let summary = summary(&decision.report.shared, &self.unusable_gateways);
+        let summary = summary(&decision.report.shared, self.warnings.unusable_gateways.cause());
         let last = [Content::Summary(Box::new(summary)), Content::Speaker(Box::new(self.speaker_facts(decision)))];
         self.context.writes.finish(last).await;
     }
@@ -410,21 +388,17 @@ impl Worker {
         let unopened_state = self.context.state_error.clone().map(|error| (error, self.started));
 
         SpeakerFacts {
-            missing_rules: rules.decided.missing.zip(rules.missing_since),
+            missing_rules: rules.missing,
             stuck_rules: rules.stuck,
             lost_proxy_rules: self.context.kube_proxy.lost_rules(),
-            avoided: rules.avoided_since.map(|since| (rules.decided.avoided, since)),
-            uncovered: rules.uncovered_since.map(|since| (rules.decided.uncovered, since)),
+            avoided: rules.avoided,
+            uncovered: rules.uncovered,
             unwritten_summary: self.context.writes.problem_of(&[Target::Summary]),
             unusable_state: unopened_state.or_else(|| self.context.writes.problem_of(&Target::FILES)),
             receives_forwarded: rules.decided.is_receiving,
             forwards_awaited: rules.decided.forwards_awaited,
             report: report.clone(),
-            kernel_answers: self.kernel_answers.clone(),
-            disabled_forwarding: self.disabled_forwarding.clone(),
-            return_path: self.return_path.clone(),
-            unusable_gateways: self.unusable_gateways.clone(),
-            unstable: self.unstable.clone(),
+            warnings: self.warnings.clone(),
             missing_key: no_key.map(|cause| (cause, self.started)),
             bgp,
             incarnation: incarnation.clone(),

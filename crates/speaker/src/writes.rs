@@ -16,6 +16,7 @@ use tracing::{debug, warn};
 use crate::kept_snapshot::KeptSnapshot;
 use crate::state_directory::{CLAIMS, KEYS, SNAPSHOT, StateDirectory};
 use crate::status::{SpeakerFacts, summary_status};
+use crate::warning::Warning;
 
 /// The first and the longest pause after a failed write. Jitter adds up to as much again. Chosen: after an outage of
 /// the API server, other nodes rely on an old report for that long.
@@ -98,7 +99,7 @@ struct History {
     /// The number of writes with an unknown outcome since the last success.
     unknown: u32,
     /// Why the writes keep failing, and since when this is known.
-    problem: Option<(String, WallTime)>,
+    problem: Warning<String>,
 }
 
 impl History {
@@ -108,7 +109,7 @@ impl History {
             sent: None,
             backoff: Backoff::new(RETRIES[0], RETRIES[1]),
             unknown: 0,
-            problem: None,
+            problem: Warning::default(),
         }
     }
 
@@ -125,7 +126,7 @@ impl History {
     fn end_write(&mut self, target: &Target, written: Written) {
         let (message, extra_wait) = match written {
             Ok(status) => {
-                (self.sent, self.unknown, self.problem) = (status.map(Arc::new), 0, None);
+                (self.sent, self.unknown, self.problem) = (status.map(Arc::new), 0, Warning::default());
                 self.backoff.succeeded();
                 return self.throttle.end(Ok(()), clock::now());
             }
@@ -138,10 +139,9 @@ impl History {
         };
 
         if let Some(message) = message
-            && self.problem.as_ref().is_none_or(|(known, _)| *known != message)
+            && self.problem.set(Some(message.clone()))
         {
             warn!(object = target.name(), error = message, "cannot write this node's state; trying again later");
-            self.problem = Some((message, clock::wall_time()));
         }
         self.throttle.end(Err(self.backoff.failed() + extra_wait), clock::now());
     }
@@ -189,7 +189,7 @@ impl Writes {
 
     /// Why one of these targets cannot be written, and since when.
     pub(crate) fn problem_of(&self, targets: &[Target]) -> Option<(String, WallTime)> {
-        targets.iter().find_map(|target| self.targets.get(target)?.problem.clone())
+        targets.iter().find_map(|target| self.targets.get(target)?.problem.get().cloned())
     }
 
     /// Writes these contents at once, without retries. Waits for at most [`LAST_WRITE_WITHIN`].
@@ -299,7 +299,7 @@ mod tests {
             (Err(Failure::Refused("policy".to_owned())), Some("policy")),
         ] {
             history.end_write(&Target::Summary, written);
-            assert_eq!(history.problem.as_ref().map(|(message, _)| message.as_str()), want);
+            assert_eq!(history.problem.cause().map(String::as_str), want);
         }
     }
 }

@@ -7,11 +7,12 @@ use std::time::Duration;
 use ironlb_announce::GatewayProblem;
 use ironlb_host::clock;
 use ironlb_model::{NodeName, Outage, WallTime};
-use ironlb_nftables_rules::Status;
+use ironlb_nftables_rules::{MissingRules, Status};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
 use super::tables::Packets;
+use crate::warning::Warning;
 
 /// The loop is reported as stuck after this long without a check. Chosen: a transaction can wait for kube-proxy, whose
 /// full sync takes up to a minute in a very large cluster.
@@ -21,9 +22,9 @@ const STUCK_AFTER: Duration = Duration::from_mins(2);
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct RulesStatus {
     pub(crate) decided: Status,
-    pub(crate) missing_since: Option<WallTime>,
-    pub(crate) avoided_since: Option<WallTime>,
-    pub(crate) uncovered_since: Option<WallTime>,
+    pub(crate) missing: Warning<MissingRules>,
+    pub(crate) avoided: Warning<BTreeMap<NodeName, Outage>>,
+    pub(crate) uncovered: Warning<BTreeSet<NodeName>>,
     /// Set while the loop makes no progress, with the time of the discovery. The other fields are then out of date.
     pub(crate) stuck: Option<WallTime>,
     is_enabled: bool,
@@ -58,18 +59,15 @@ impl RulesStatus {
         ))
     }
 
-    /// Logs each change. A condition that goes on keeps its time.
+    /// Logs each change.
     pub(super) fn set_decided(&mut self, new: Status) {
-        if new.missing != self.decided.missing {
-            if let Some(missing) = &new.missing {
-                warn!(detail = %missing, "some nftables rules are missing; still announcing");
-            }
-            self.missing_since = new.missing.is_some().then(clock::wall_time);
+        let has_changed = self.missing.set(new.missing.clone());
+        if has_changed && let Some(missing) = &new.missing {
+            warn!(detail = %missing, "some nftables rules are missing; still announcing");
         }
         log_avoided(&self.decided.avoided, &new.avoided);
-        self.avoided_since = (!new.avoided.is_empty()).then(|| self.avoided_since.unwrap_or_else(clock::wall_time));
-        self.uncovered_since =
-            (!new.uncovered.is_empty()).then(|| self.uncovered_since.unwrap_or_else(clock::wall_time));
+        self.avoided.set((!new.avoided.is_empty()).then(|| new.avoided.clone()));
+        self.uncovered.set((!new.uncovered.is_empty()).then(|| new.uncovered.clone()));
         self.decided = new;
     }
 }
