@@ -15,7 +15,7 @@ fn main() {
     println!("{:>9} {:>6} {:>7} {:>12} {:>12}", "services", "nodes", "policy", "all unowned", "all owned");
     for (services, nodes) in [(1_000, 20), (10_000, 100), (10_000, 1_000)] {
         for policy in [TrafficPolicy::Cluster, TrafficPolicy::Local] {
-            let mut site = site::site(nodes, services);
+            let mut site = site::site(nodes, services).unreduced();
             for n in 0..services {
                 site::edit_service(&mut site, &format!("s{n}"), |s| s.traffic_policy = policy);
             }

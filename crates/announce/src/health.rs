@@ -161,14 +161,19 @@ fn identity_hash(service: &Service) -> u64 {
 }
 
 impl Vip<'_> {
+    /// An endpoint on an unknown node counts. All nodes are known while a node has a fault.
     fn has_endpoint_besides(&self, is_on: impl Fn(&NodeName) -> bool) -> bool {
+        let family = IpFamily::of(self.address);
         let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
         self.holders.is_served_without_endpoints
-            || all.any(|endpoints| endpoints.any_usable_besides(IpFamily::of(self.address), &is_on))
+            || all.any(|reduced| match reduced.on_nodes() {
+                Some(endpoints) => endpoints.any_usable_besides(family, &is_on),
+                None => reduced.any_usable(family),
+            })
     }
 
     fn has_endpoint_on(&self, node: &NodeName) -> bool {
-        let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
+        let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| (*endpoints)?.on_nodes());
         all.any(|endpoints| endpoints.usable_on(node, IpFamily::of(self.address)))
     }
 }

@@ -6,18 +6,17 @@ use std::sync::Arc;
 
 use ironlb_model::{
     Endpoint, Endpoints, EndpointsMap, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, NodeName, PodKey,
-    Reducer, Service, TrafficPolicy, is_link_local,
+    ReducedEndpoints, Reducer, Service, TrafficPolicy, is_link_local,
 };
 
-use crate::Snapshot;
 use crate::forwarding::OTHER_PROXIES;
+use crate::{FullSnapshot, Snapshot};
 
 /// A snapshot as the state machine of a speaker receives it. The pods are separate, so that most of their changes leave
 /// `reduced` equal and cause no decision.
 #[derive(Debug, Clone)]
 pub struct Objects {
-    /// All that a decision reads while [`LocalView::faults`](crate::LocalView::faults) is empty. Its endpoints have no
-    /// addresses, and with the policy `Cluster` no nodes.
+    /// All that a decision reads while [`LocalView::faults`](crate::LocalView::faults) is empty.
     pub reduced: Arc<Snapshot>,
     /// The complete endpoints.
     pub pods: EndpointsMap,
@@ -27,21 +26,21 @@ impl Objects {
     /// Splits a snapshot for the speaker of this node. A tenant decides how long that takes, so do not call it in the
     /// thread that sends hellos.
     #[must_use]
-    pub fn new(snapshot: &Snapshot, node: &NodeName, reducer: &mut Reducer<Endpoints>) -> Self {
+    pub fn new(snapshot: &FullSnapshot, node: &NodeName, reducer: &mut Reducer<ReducedEndpoints>) -> Self {
         let reduced =
             reducer.update(&snapshot.services, &snapshot.endpoints, |service, all| reduce(service, all, node));
         Self { reduced: Arc::new(snapshot.with_endpoints(reduced)), pods: snapshot.endpoints.clone() }
     }
 }
 
-fn reduce(service: &Service, all: &Endpoints, own: &NodeName) -> Endpoints {
-    let pod = PodKey::of("");
+fn reduce(service: &Service, all: &Endpoints, own: &NodeName) -> ReducedEndpoints {
     if service.traffic_policy == TrafficPolicy::Cluster {
         let families = IpFamily::ALL.into_iter().filter(|family| all.any_usable(*family));
-        let anywhere = |family| Endpoint { node: None, pod, family, ready: true, serving: true, terminating: false };
-        return Endpoints::new(families.map(anywhere).collect());
+        return ReducedEndpoints::Families(families.collect());
     }
 
+    // All pods on other nodes get the same key, so that replacing one of them leaves the result equal.
+    let pod = PodKey::of("");
     let mut kept = Vec::new();
     for one in all.one_on_each_node() {
         if one.node.as_ref() == Some(own) {
@@ -54,7 +53,7 @@ fn reduce(service: &Service, all: &Endpoints, own: &NodeName) -> Endpoints {
         }
         kept.push(Endpoint { pod, ..one.clone() });
     }
-    Endpoints::new(kept)
+    Endpoints::new(kept).into()
 }
 
 /// The interfaces without the veths of pods. `in_use` has the names that only the caller knows.

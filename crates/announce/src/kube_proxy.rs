@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Node, Served, Timestamp, TrafficPolicy};
+use ironlb_model::{IpFamily, Node, ReducedEndpoints, Served, Timestamp, TrafficPolicy};
 
 use crate::candidates::Candidates;
 use crate::memory::Proxied;
@@ -100,7 +100,7 @@ enum OtherNodes {
 fn other_nodes(vip: &Vip<'_>, (_, endpoints): Served<'_>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
     let family = IpFamily::of(vip.address);
     let Some((eip, own)) = vip.eip.as_deref().filter(|eip| eip.in_bgp()).zip(candidates.own) else {
-        return match (view.answered_by_others.get(&vip.address), endpoints) {
+        return match (view.answered_by_others.get(&vip.address), endpoints.and_then(ReducedEndpoints::on_nodes)) {
             (Some(owner), Some(all)) if all.serves_on(owner, family) => OtherNodes::Serve,
             _ => OtherNodes::None,
         };
@@ -131,7 +131,8 @@ fn health_check_address(node: &Node, (service, endpoints): Served<'_>, vip: IpAd
     }
     let port = service.health_check_node_port?;
     let family = IpFamily::of(vip);
-    if !endpoints.is_some_and(|all| all.any_ready(family) && all.usable_on(&node.name, family)) {
+    let endpoints = endpoints?.on_nodes()?;
+    if !endpoints.any_ready(family) || !endpoints.usable_on(&node.name, family) {
         return None;
     }
 

@@ -58,9 +58,6 @@ mod step;
 mod takeover;
 mod vips;
 
-#[cfg(test)]
-use ironlb_testkit::site;
-
 pub use bgp::{BgpIdentity, BgpPlan, Restarts, SHUTDOWN_WAIT, SessionSpec};
 pub use boot::Boot;
 pub use cause::WithholdCause;
@@ -81,5 +78,18 @@ pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
 pub use step::{Step, can_reach_targets, step};
 pub use vips::{Vip, awaited, vips};
 
-/// The cluster as a speaker sees it.
-pub type Snapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary>;
+/// The cluster as a speaker's decision sees it.
+pub type Snapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary, ironlb_model::ReducedMap>;
+
+/// The cluster as a speaker's watches show it, with all pods. [`Objects::new`] reduces it.
+pub type FullSnapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary>;
+
+#[cfg(test)]
+mod site {
+    pub(crate) use ironlb_testkit::site::*;
+
+    /// The site of the testkit, in the type that a decision takes.
+    pub(crate) fn site(nodes: u32, services: u32) -> crate::Snapshot {
+        ironlb_testkit::site::site(nodes, services).unreduced()
+    }
+}

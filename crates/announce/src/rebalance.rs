@@ -47,7 +47,7 @@ pub enum Imbalance {
 pub fn rebalance(with_reports: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> {
     let memory = Memory::default();
     let view = view_from_reports(with_reports, exclude_label);
-    let snapshot = &with_reports.clone().map_reports(|report| report.into());
+    let snapshot = &with_reports.clone().map_reports(|report| report.into()).unreduced();
     let candidates = Candidates::new(snapshot, &view, &memory, Timestamp::ZERO);
     let vips = vips(snapshot, &memory);
 
@@ -165,8 +165,9 @@ impl<'a> Group<'a> {
 mod tests {
     use std::sync::Arc;
 
+    use ironlb_testkit::site::*;
+
     use super::*;
-    use crate::site::*;
 
     /// Four nodes. Each owns this number of vips. The first one owns `unlisted` more.
     fn owning(owned: [usize; 4], unlisted: u64) -> Snapshot {

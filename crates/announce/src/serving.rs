@@ -1,6 +1,6 @@
 //! Which Services of a vip the announcing nodes cannot serve. [`Holders`](ironlb_model::Holders) has the rule.
 
-use ironlb_model::{IpFamily, NodeName, NodeSet, Service, TrafficPolicy};
+use ironlb_model::{IpFamily, NodeName, NodeSet, ReducedEndpoints, Service, TrafficPolicy};
 
 use crate::WithholdCause;
 use crate::candidates::Candidates;
@@ -33,7 +33,8 @@ pub(crate) fn without_pod_on(owner: &NodeName, vip: &Vip<'_>, is_elected: bool) 
     let mut causes = Vec::new();
     for (service, endpoints) in &vip.holders.served {
         let needs_pod = service.traffic_policy == TrafficPolicy::Local && !service.is_always_announced;
-        if !needs_pod || endpoints.is_some_and(|all| all.serves_on(owner, family)) {
+        let on_nodes = endpoints.and_then(ReducedEndpoints::on_nodes);
+        if !needs_pod || on_nodes.is_some_and(|all| all.serves_on(owner, family)) {
             continue;
         }
         // An elected owner lacks the pod because of another Service, and `unserved` has the better advice for that.

@@ -10,7 +10,7 @@ use crate::decide::decide_on;
 use crate::owners::Owners;
 use crate::takeover::{Takeover, possibly_answered_here};
 use crate::vips::{Vip, awaited, vips};
-use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
+use crate::{Announcements, ExcludeLabel, FullSnapshot, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
 
 /// The result of [`step()`]: the whole desired state of this node, which replaces that of the last round.
 ///
@@ -67,7 +67,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
 /// The addresses whose routes the caller looks up for [`LocalView::can_reach`]. The target of a deleted Eip stays among
 /// them while a vip has the settings of that Eip.
 #[must_use]
-pub fn can_reach_targets(snapshot: &Snapshot, last: Option<&Step>) -> BTreeSet<IpAddr> {
+pub fn can_reach_targets(snapshot: &FullSnapshot, last: Option<&Step>) -> BTreeSet<IpAddr> {
     let mut targets = last.map(|step| step.targets_of_vips.clone()).unwrap_or_default();
     targets.extend(snapshot.eips.values().filter_map(|eip| can_reach_target(eip)));
     targets

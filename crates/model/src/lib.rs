@@ -84,6 +84,7 @@ pub use rules::{
 pub use selector::{Operator, Requirement, Selector};
 pub use service::endpoints::{Endpoint, Endpoints, PodAddress, PodKey, SliceTargets};
 pub use service::record::{Allocated, Record};
+pub use service::reduced::{ReducedEndpoints, ReducedMap};
 pub use service::reducer::Reducer;
 pub use service::request::{Request, RequestDetails, RequestSource};
 pub use service::service_map::{EndpointsMap, Replaced, ServiceMap};

@@ -45,7 +45,7 @@ pub struct Pools<'a> {
 impl<'a> Pools<'a> {
     /// Sorts the Eips and assigns each address to one of them.
     #[must_use]
-    pub fn new<R>(snapshot: &'a Snapshot<R>) -> Self {
+    pub fn new<R, E>(snapshot: &'a Snapshot<R, E>) -> Self {
         let mut eips: Vec<&Arc<Eip>> = snapshot.eips.values().collect();
         eips.sort_by_cached_key(|eip| {
             let is_accepted = has_condition(eip, ACCEPTED);

@@ -2,6 +2,7 @@
 
 pub(crate) mod endpoints;
 pub(crate) mod record;
+pub(crate) mod reduced;
 pub(crate) mod reducer;
 pub(crate) mod request;
 mod route_restrictions;

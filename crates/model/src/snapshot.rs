@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     BgpConf, BgpPeer, Eip, EipName, EndpointsMap, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
-    Policy, Reported, Service, ServiceId, Settings, SpeakerReport,
+    Policy, ReducedMap, Reported, Service, ServiceId, Settings, SpeakerReport,
 };
 
 /// The cluster as the watches show it at one moment.
@@ -20,10 +20,12 @@ use crate::{
 /// `R` is what the reader knows of each speaker. Speakers have only the [`SpeakerSummary`](crate::SpeakerSummary).
 /// They keep a serialized snapshot on their node, without the parts that they do not need there.
 ///
+/// `E` is what the reader knows of the endpoints. A speaker's decision has only a [`ReducedMap`].
+///
 /// Crate `k8s` builds it, and the decisions of the controller, the speakers and the commands read it. Each kind has its
 /// own watch, so one kind can be older than another, and a process may not see its own last write yet.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Snapshot<R = SpeakerReport> {
+pub struct Snapshot<R = SpeakerReport, E = EndpointsMap> {
     /// The settings of the command line.
     #[serde(skip)]
     pub settings: Settings,
@@ -37,7 +39,7 @@ pub struct Snapshot<R = SpeakerReport> {
     /// Every node.
     pub nodes: BTreeMap<NodeName, Arc<Node>>,
     /// The endpoints of Services. A speaker has those of the Services with an address, and the controller has none.
-    pub endpoints: EndpointsMap,
+    pub endpoints: E,
     /// The report of each speaker.
     pub speakers: BTreeMap<NodeName, Arc<R>>,
     /// Every BgpConf.
@@ -111,17 +113,38 @@ impl<R> Snapshot<R> {
             other_load_balancers: self.other_load_balancers,
         }
     }
-}
 
-impl<R: Clone> Snapshot<R> {
-    /// The same objects with other endpoints.
+    /// The same objects with [`EndpointsMap::unreduced`].
     #[must_use]
-    pub fn with_endpoints(&self, endpoints: EndpointsMap) -> Self {
-        Self { endpoints, ..self.clone() }
+    pub fn unreduced(&self) -> Snapshot<R, ReducedMap> {
+        self.with_endpoints(self.endpoints.unreduced())
     }
 }
 
-impl<R: Reported> Snapshot<R> {
+impl<R, E> Snapshot<R, E> {
+    /// The same objects with other endpoints.
+    #[must_use]
+    pub fn with_endpoints<T>(&self, endpoints: T) -> Snapshot<R, T> {
+        Snapshot {
+            endpoints,
+            settings: self.settings.clone(),
+            services: self.services.clone(),
+            eips: self.eips.clone(),
+            namespaces: self.namespaces.clone(),
+            nodes: self.nodes.clone(),
+            speakers: self.speakers.clone(),
+            bgp_confs: self.bgp_confs.clone(),
+            bgp_peers: self.bgp_peers.clone(),
+            policies: self.policies.clone(),
+            issues: self.issues.clone(),
+            openelb: self.openelb.clone(),
+            late_openelb: self.late_openelb.clone(),
+            other_load_balancers: self.other_load_balancers.clone(),
+        }
+    }
+}
+
+impl<R: Reported, E> Snapshot<R, E> {
     /// The node that has this address, if the Eip allows that. ironlb then does not announce the address. A node that
     /// is alive comes first.
     ///

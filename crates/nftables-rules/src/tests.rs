@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{LocalView, Memory, Objects, Snapshot, Step, step};
+use ironlb_announce::{FullSnapshot, LocalView, Memory, Objects, Snapshot, Step, step};
 use ironlb_model::{
     AddressRange, Announcement, Asn, BgpConf, BgpPeer, BlockedPath, InterfaceName, IpFamily, LocalBgpConfig, Neighbor,
     NodeName, Peering, Pool, Port, Prefix, Reducer, Rejected, RoutingNumbers, Rules, Service, ServiceId, ServiceMap,
@@ -21,7 +21,7 @@ use super::*;
 
 /// What node 0 knows. All nodes forward.
 struct Node0 {
-    site: Snapshot,
+    site: FullSnapshot,
     view: LocalView,
     is_current: bool,
     proxy: ProxyMode,
@@ -95,7 +95,7 @@ impl Node0 {
     }
 
     fn step(&self) -> Step {
-        step(&self.site, &self.view, &mut Memory::default(), Timestamp::ZERO)
+        step(&self.site.unreduced(), &self.view, &mut Memory::default(), Timestamp::ZERO)
     }
 
     fn decide(&self) -> Decided {
@@ -442,7 +442,8 @@ fn an_owner_whose_kubelet_and_kube_proxy_have_stopped_hands_over_to_a_healthy_no
         change(&mut node);
         let mut memory = Memory { not_ready_since: [(node_name(0), Timestamp::ZERO)].into(), ..Memory::default() };
 
-        let decided = step(&node.site, &node.view, &mut memory, Timestamp::from_millis(seconds_not_ready * 1000));
+        let decided =
+            step(&node.site.unreduced(), &node.view, &mut memory, Timestamp::from_millis(seconds_not_ready * 1000));
 
         assert_eq!(decided.announcements.layer2.is_empty(), moves, "{name}");
     }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use ironlb_announce::Snapshot;
+use ironlb_announce::FullSnapshot;
 use ironlb_model::{Password, Settings, Timestamp, fnv, seeded_fnv};
 use postcard::ser_flavors::{Flavor, Size};
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ struct Header<'a> {
 /// A snapshot, and what else a speaker needs without the API server.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct KeptSnapshot {
-    objects: Arc<Snapshot>,
+    objects: Arc<FullSnapshot>,
     /// The passwords of BgpPeers, by the name of the Secret and the key.
     passwords: BTreeMap<(String, String), String>,
     /// When the objects were last current. `None` while they are, but never in a snapshot that was read.
@@ -66,7 +66,7 @@ impl std::fmt::Debug for KeptSnapshot {
 impl KeptSnapshot {
     /// `password` returns the password under a key of a Secret.
     pub(crate) fn of(
-        snapshot: &Arc<Snapshot>,
+        snapshot: &Arc<FullSnapshot>,
         last_contact: Option<Timestamp>,
         password: impl Fn(&str, &str) -> Option<Arc<str>>,
     ) -> Self {
@@ -97,8 +97,8 @@ impl KeptSnapshot {
     }
 
     /// The snapshot with the present settings.
-    pub(crate) fn snapshot(&self, settings: &Settings) -> Snapshot {
-        Snapshot { settings: settings.clone(), ..Snapshot::clone(&self.objects) }
+    pub(crate) fn snapshot(&self, settings: &Settings) -> FullSnapshot {
+        FullSnapshot { settings: settings.clone(), ..FullSnapshot::clone(&self.objects) }
     }
 
     /// The password under a key of a Secret.

@@ -4,14 +4,15 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
-use ironlb_announce::{BadReturnPath, KernelPaths, Objects, Snapshot, disabled_forwarding, served_families};
+use ironlb_announce::{BadReturnPath, FullSnapshot, KernelPaths, Objects, disabled_forwarding, served_families};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{SpeakerLease, Stores, send_if_changed};
 use ironlb_layer2::Layer2;
-use ironlb_model::{Endpoints, NodeName, Reducer, Settings, Timestamp, WallTime};
+use ironlb_model::{NodeName, ReducedEndpoints, Reducer, Settings, Timestamp, WallTime};
 use ironlb_speaker_core::{Decision, Input, LocalFacts, pause_after};
 use ironlb_telemetry::Pings;
 use tokio::sync::{mpsc, watch};
@@ -67,8 +68,8 @@ struct Worker {
     routes: Routes,
     aggregates: Aggregates,
     /// The newest snapshot, with all pods.
-    snapshot: Option<Arc<Snapshot>>,
-    reducer: Reducer<Endpoints>,
+    snapshot: Option<Arc<FullSnapshot>>,
+    reducer: Reducer<ReducedEndpoints>,
     /// `None` while this speaker does not announce.
     decision: Option<Arc<Decision>>,
     losses: Losses,
@@ -163,7 +164,7 @@ impl Worker {
         self.routes.refresh(targets.unwrap_or_default(), now).await;
         self.aggregates.refresh(now).await;
         let facts = self.local_facts(stale_since, last_contact);
-        let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();
+        let mut pause = Duration::ZERO;
 
         self.snapshot.clone_from(&snapshot);
 
@@ -172,6 +173,7 @@ impl Worker {
             // The rules get the pods first, so that no decision finds older ones there.
             send_if_changed(&self.context.rules.pods, snapshot.endpoints.clone());
             let objects = Objects::new(&snapshot, &self.context.node, &mut self.reducer);
+            pause = pause_after(&objects.reduced);
             let input = if is_listed { Input::Snapshot(objects) } else { Input::KeptSnapshot(objects) };
             let _ = self.context.to_machine.send(input).await;
         }

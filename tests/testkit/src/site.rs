@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use ironlb_model::{
     ADDRESS_ASSIGNED, AddressRange, Announcement, Asn, Condition, ConditionStatus, Eip, EipName, Endpoint, Endpoints,
-    FamilyPolicy, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName, OptIn, PodKey,
-    Pool, Port, Prefix, ReportedInterface, ResourceVersion, RouterIdentity, Service, ServiceId, SpeakerSummary,
-    TrafficPolicy, Transport, WallTime,
+    EndpointsMap, FamilyPolicy, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName,
+    OptIn, PodKey, Pool, Port, Prefix, ReportedInterface, ResourceVersion, RouterIdentity, Service, ServiceId,
+    ServiceMap, SpeakerSummary, TrafficPolicy, Transport, WallTime,
 };
 
-type Snapshot = ironlb_model::Snapshot<SpeakerSummary>;
+type Snapshot<E = EndpointsMap> = ironlb_model::Snapshot<SpeakerSummary, E>;
 
 pub fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()
@@ -201,7 +201,7 @@ pub fn endpoints(nodes: &[u32]) -> Endpoints {
 
 /// A site with `nodes` nodes and `services` Services. Each Service has its own vip and three endpoints.
 pub fn site(nodes: u32, services: u32) -> Snapshot {
-    let mut site = Snapshot::default();
+    let mut site: Snapshot = Snapshot::default();
     for n in 0..nodes {
         site.nodes.insert(node_name(n), Arc::new(node(n)));
         site.speakers.insert(node_name(n), Arc::new(report(n)));
@@ -215,7 +215,7 @@ pub fn site(nodes: u32, services: u32) -> Snapshot {
 }
 
 /// A copy with a value in each field that only the controller reads, and the same copy as speakers keep it.
-pub fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
+pub fn filled_and_trimmed<E: Clone>(site: &Snapshot<E>) -> [Snapshot<E>; 2] {
     let mut filled = site.clone();
     for service in filled.services.values_mut().map(Arc::make_mut) {
         let labels: Labels = [("app".to_owned(), "web".to_owned())].into();
@@ -241,42 +241,47 @@ pub fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
     [filled, trimmed]
 }
 
-pub fn put_service(site: &mut Snapshot, service: Service) {
+pub fn put_service<E>(site: &mut Snapshot<E>, service: Service) {
     site.services.insert(service.id.clone(), Arc::new(service));
 }
 
-pub fn put_endpoints(site: &mut Snapshot, name: &str, nodes: &[u32]) {
-    site.endpoints.insert(ServiceId::new("default", name), Arc::new(endpoints(nodes)));
+pub fn put_endpoints<V: From<Endpoints>>(site: &mut Snapshot<ServiceMap<V>>, name: &str, nodes: &[u32]) {
+    site.endpoints.insert(ServiceId::new("default", name), Arc::new(endpoints(nodes).into()));
 }
 
 /// Removes ironlb's marks from the Service, as if another load balancer had written its address.
-pub fn make_foreign(site: &mut Snapshot, name: &str) {
+pub fn make_foreign<E>(site: &mut Snapshot<E>, name: &str) {
     edit_service(site, name, |service| (service.record, service.conditions) = Default::default());
 }
 
 /// Gives the Service ready pods on some nodes, and on others terminating pods that still serve.
-pub fn put_rollout(site: &mut Snapshot, id: &str, ready: &[u32], terminating: &[u32]) {
+pub fn put_rollout<V: From<Endpoints>>(
+    site: &mut Snapshot<ServiceMap<V>>,
+    id: &str,
+    ready: &[u32],
+    terminating: &[u32],
+) {
     let mut all = endpoints(ready).all().to_vec();
     for node in terminating {
         all.push(Endpoint { ready: false, terminating: true, ..endpoint(all.len(), *node) });
     }
-    site.endpoints.insert(ServiceId::parse(id).unwrap(), Arc::new(Endpoints::new(all)));
+    site.endpoints.insert(ServiceId::parse(id).unwrap(), Arc::new(Endpoints::new(all).into()));
 }
 
-pub fn edit_service(site: &mut Snapshot, name: &str, change: impl FnOnce(&mut Service)) {
+pub fn edit_service<E>(site: &mut Snapshot<E>, name: &str, change: impl FnOnce(&mut Service)) {
     change(Arc::make_mut(site.services.get_mut(&ServiceId::new("default", name)).unwrap()));
 }
 
-pub fn edit_node<R>(site: &mut ironlb_model::Snapshot<R>, n: u32, change: impl FnOnce(&mut Node)) {
+pub fn edit_node<R, E>(site: &mut ironlb_model::Snapshot<R, E>, n: u32, change: impl FnOnce(&mut Node)) {
     change(Arc::make_mut(site.nodes.get_mut(&node_name(n)).unwrap()));
 }
 
-pub fn edit_eip<R>(site: &mut ironlb_model::Snapshot<R>, change: impl FnOnce(&mut Eip)) {
+pub fn edit_eip<R, E>(site: &mut ironlb_model::Snapshot<R, E>, change: impl FnOnce(&mut Eip)) {
     change(Arc::make_mut(site.eips.get_mut(&EipName::from("pool")).unwrap()));
 }
 
 /// Lets the Eip prefer these groups of nodes, best first.
-pub fn prefer<R>(site: &mut ironlb_model::Snapshot<R>, groups: &[&[u32]]) {
+pub fn prefer<R, E>(site: &mut ironlb_model::Snapshot<R, E>, groups: &[&[u32]]) {
     for (rank, nodes) in groups.iter().enumerate() {
         let rank = rank.to_string();
         for node in *nodes {

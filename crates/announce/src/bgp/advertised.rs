@@ -320,7 +320,7 @@ fn nodes_without_session(
 
 /// The number of pods on this node that can take a connection to the vip. Services that share the vip may share pods.
 fn weight(view: &LocalView, vip: &Vip<'_>) -> u32 {
-    let endpoints = vip.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
+    let endpoints = vip.holders.served.iter().filter_map(|(_, endpoints)| (*endpoints)?.on_nodes());
     let pods: BTreeSet<PodKey> =
         endpoints.flat_map(|all| all.usable_pods(&view.node, IpFamily::of(vip.address))).collect();
     // A replaced pod is not counted, and routers may ignore a route with the weight 0, or all weights.

@@ -618,7 +618,7 @@ fn a_weight_counts_a_pod_once() {
         let mut service = service(name, &[vip(0)]);
         service.traffic_policy = TrafficPolicy::Local;
         service.ports = [Port { transport: Transport::Tcp, number: port }].into();
-        snapshot.endpoints.insert(service.id.clone(), Arc::new(Endpoints::new(endpoints)));
+        snapshot.endpoints.insert(service.id.clone(), Arc::new(Endpoints::new(endpoints).into()));
         put_service(&mut snapshot, service);
     }
 
@@ -663,7 +663,7 @@ fn an_ipv6_route_needs_an_ipv6_address_of_the_node() {
     six.families = vec![IpFamily::V6].into();
     put_service(&mut snapshot, six);
     let endpoints = vec![Endpoint { family: IpFamily::V6, ..endpoint(0, 0) }];
-    snapshot.endpoints.insert(ServiceId::new("default", "six"), Arc::new(Endpoints::new(endpoints)));
+    snapshot.endpoints.insert(ServiceId::new("default", "six"), Arc::new(Endpoints::new(endpoints).into()));
 
     assert_eq!(prefixes(&snapshot), [""; 0], "IPv6 is not negotiated");
 
@@ -732,7 +732,7 @@ fn only_vips_that_a_router_receives_are_reported_as_advertised() {
     put_peer(&mut snapshot, "leaf1", Peering { families, ..peering("192.0.2.254", 65001) });
     put_service(&mut snapshot, service("both", &["10.0.0.1", "2001:db8:1::1"].map(ip)));
     let endpoints = [v4, v6].map(|family| Endpoint { family, ..endpoint(0, 0) }).into();
-    snapshot.endpoints.insert(ServiceId::new("default", "both"), Arc::new(Endpoints::new(endpoints)));
+    snapshot.endpoints.insert(ServiceId::new("default", "both"), Arc::new(Endpoints::new(endpoints).into()));
 
     let reported = |snapshot: &Snapshot, families: &[IpFamily]| {
         let view = LocalView { established: [up("leaf1", families)].into(), ..view(0, 1) };

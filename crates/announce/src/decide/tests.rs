@@ -297,7 +297,7 @@ fn local_policy_takes_only_nodes_with_a_usable_endpoint() {
 
     let endpoint = |n, ready, terminating| Endpoint { ready, terminating, ..endpoint(0, n) };
     let mut put = |endpoints: Vec<Endpoint>| {
-        site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints::new(endpoints)));
+        site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints::new(endpoints).into()));
         owners(&site, vip(0), &views(4))
     };
     assert_eq!(put(vec![endpoint(1, false, true), endpoint(2, true, false)]), [node_name(2)]);
@@ -316,7 +316,7 @@ fn an_endpoint_counts_for_vips_of_its_own_family() {
             site.eips.insert("six".into(), Arc::new(Eip { interface: off_subnet, ..eip("six", "2001:db8::/64") }));
             put_service(&mut site, Service { traffic_policy: policy, ..service("s0", &vips) });
             let endpoints = vec![Endpoint { family, ..endpoint(0, 0) }];
-            site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints::new(endpoints)));
+            site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints::new(endpoints).into()));
             let found = decide(&site, &view(0, 1), &Memory::default(), NOW);
             assert_eq!(vips.map(|vip| found.layer2.contains_key(&vip)), announced, "{policy:?} {family}");
             let reasons: Vec<&str> = found.withheld.values().map(crate::site::variant).collect();

@@ -23,7 +23,7 @@ pub(crate) fn sharing(mut site: Snapshot, holders: &[Holder]) -> Snapshot {
             ..service("", &[vip(0)])
         };
         put_service(&mut site, service.trimmed().unwrap());
-        site.endpoints.insert(id, endpoints(nodes).into());
+        site.endpoints.insert(id, std::sync::Arc::new(endpoints(nodes).into()));
     }
     site
 }

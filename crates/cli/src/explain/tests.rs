@@ -15,7 +15,7 @@ fn snapshot(manifests: &str) -> Snapshot {
     fn typed<T: DeserializeOwned>(object: Value) -> T {
         serde_json::from_value(object).unwrap_or_else(|error| panic!("{error}"))
     }
-    let mut snapshot = Snapshot::default();
+    let mut snapshot: Snapshot = Snapshot::default();
     for document in manifests.split("\n---\n") {
         let object: Value = serde_saphyr::from_str(document).unwrap_or_else(|error| panic!("{error}: {document}"));
         let mut issues = Vec::new();

@@ -185,7 +185,8 @@ fn run_speaker(cluster: &Snapshot) -> SpeakerDecision {
         view.established.insert(peer.clone(), session);
     }
 
-    let step = ironlb_announce::step(&snapshot, &view, &mut ironlb_announce::Memory::default(), Timestamp::ZERO);
+    let step =
+        ironlb_announce::step(&snapshot.unreduced(), &view, &mut ironlb_announce::Memory::default(), Timestamp::ZERO);
     let mut routes = BTreeMap::new();
     for peer in cluster.bgp_peers.keys() {
         let sent = step.announcements.bgp.routes(peer, Some(local_address), &snapshot.nodes, &view.node);
@@ -195,9 +196,9 @@ fn run_speaker(cluster: &Snapshot) -> SpeakerDecision {
     SpeakerDecision { step, routes, rules }
 }
 
-fn plan_rules(snapshot: &ironlb_announce::Snapshot, view: &LocalView, step: &ironlb_announce::Step) -> RulePlan {
+fn plan_rules(snapshot: &ironlb_announce::FullSnapshot, view: &LocalView, step: &ironlb_announce::Step) -> RulePlan {
     let inputs = RuleInputs {
-        snapshot,
+        snapshot: &snapshot.unreduced(),
         placements: &Reducer::default().update(&snapshot.services, &snapshot.endpoints, Placement::of),
         is_current: true,
         last_contact: None,

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_ipam::Vip;
 use ironlb_model::{
-    Eip, Holders, IpFamily, Node, NodeName, NodeRank, Reason, Service, Snapshot, TrafficPolicy, WithheldVip,
+    Eip, Holders, IpFamily, Node, NodeName, NodeRank, Reason, ReducedEndpoints, Service, Snapshot, TrafficPolicy,
+    WithheldVip,
 };
 
 use crate::announcers::Announcers;
@@ -115,8 +116,10 @@ impl<'a> ObstacleSearch<'a> {
         protocol: Protocol,
     ) -> Self {
         let all = snapshot.services.values().filter(|one| one.vips(&snapshot.settings).any(|held| held == vip.address));
-        let all = all.map(|one| (one.as_ref(), snapshot.endpoints.get(&one.id).map(AsRef::as_ref)));
-        let holders = Holders::new(IpFamily::of(vip.address), all.collect());
+        let endpoints_of = |one: &Service| snapshot.endpoints.get(&one.id).cloned().map(ReducedEndpoints::Nodes);
+        let all: Vec<_> = all.map(|one| (one.as_ref(), endpoints_of(one))).collect();
+        let served = all.iter().map(|(one, endpoints)| (*one, endpoints.as_ref()));
+        let holders = Holders::new(IpFamily::of(vip.address), served.collect());
         // The command reads only the slices of one namespace.
         let may_be_hidden = holders.served.iter().any(|(other, endpoints)| {
             other.id != service.id && other.traffic_policy == TrafficPolicy::Local && endpoints.is_none()

@@ -6,10 +6,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::{DrainCause, Endpoints, IpFamily, Node, NodeIndex, NodeName, NodeSet, Port, Service, TrafficPolicy};
+use crate::{
+    DrainCause, Endpoints, IpFamily, Node, NodeIndex, NodeName, NodeSet, Port, ReducedEndpoints, Service, TrafficPolicy,
+};
 
 /// A Service and its endpoints.
-pub type Served<'a> = (&'a Service, Option<&'a Endpoints>);
+pub type Served<'a> = (&'a Service, Option<&'a ReducedEndpoints>);
 
 /// The Services that have one vip.
 ///
@@ -72,7 +74,7 @@ impl<'a> Holders<'a> {
     }
 
     fn local_endpoints(&self) -> impl Iterator<Item = &'a Endpoints> {
-        self.served.iter().filter(|served| is_local(served)).filter_map(|(_, endpoints)| *endpoints)
+        self.served.iter().filter(|served| is_local(served)).filter_map(|(_, endpoints)| (*endpoints)?.on_nodes())
     }
 
     /// True if [`Endpoints::is_replaced_on`] holds for one of the `Local` Services.
@@ -138,8 +140,10 @@ impl<'a> Holders<'a> {
     ) -> impl Iterator<Item = (&'a Service, Cow<'n, NodeSet>)> {
         self.served.iter().filter_map(move |served @ (service, endpoints)| {
             let endpoints = endpoints.filter(|all| all.any_usable(self.family))?;
-            let serving = is_local(served).then(|| nodes.with_usable(endpoints, self.family));
-            Some((*service, serving.map_or(Cow::Borrowed(&nodes.all), Cow::Owned)))
+            if !is_local(served) {
+                return Some((*service, Cow::Borrowed(&nodes.all)));
+            }
+            Some((*service, Cow::Owned(nodes.with_usable(endpoints.on_nodes()?, self.family))))
         })
     }
 }

@@ -4,7 +4,7 @@
 
 use crate::{InterfaceName, Node, NodeName, Prefix, Reported, Snapshot, SpeakerReport, is_subnet};
 
-impl<R: Reported> Snapshot<R> {
+impl<R: Reported, E> Snapshot<R, E> {
     /// True if the node is Ready, or if only its kubelet has failed: its speaker still renews its Lease.
     #[must_use]
     pub fn is_alive(&self, node: &Node) -> bool {

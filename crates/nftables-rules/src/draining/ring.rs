@@ -8,8 +8,8 @@ use std::net::IpAddr;
 
 use ironlb_announce::{Vip, blocked_paths};
 use ironlb_model::{
-    Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, ReportedInterface, Served, SpeakerSummary,
-    TrafficPolicy,
+    Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, ReducedEndpoints, ReportedInterface, Served,
+    SpeakerSummary, TrafficPolicy,
 };
 
 use crate::inputs::is_on_link;
@@ -252,7 +252,9 @@ fn has_peer(inputs: &RuleInputs<'_>, node: &Node) -> bool {
 fn has_only_own_pods(vip: &Vip<'_>, node: &NodeName) -> bool {
     vip.holders.served.iter().all(|(service, endpoints)| {
         service.traffic_policy == TrafficPolicy::Local
-            && endpoints.is_some_and(|all| all.usable_on(node, IpFamily::of(vip.address)))
+            && endpoints
+                .and_then(ReducedEndpoints::on_nodes)
+                .is_some_and(|all| all.usable_on(node, IpFamily::of(vip.address)))
     })
 }
 

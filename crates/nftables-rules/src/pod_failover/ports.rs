@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn only_the_ports_of_affected_vips_are_collected() {
-        let mut site = site(1, 1);
+        let mut site = site(1, 1).unreduced();
         for name in ["a", "b"] {
             put_service(&mut site, Service { external_ips: (0..100).map(vip).collect(), ..service(name, &[]) });
         }

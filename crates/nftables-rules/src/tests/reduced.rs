@@ -22,7 +22,7 @@ enum State {
 
 use State::{Ready, Starting, Terminating};
 
-fn put_pods(site: &mut Snapshot, name: &str, pods: &[Pod]) {
+fn put_pods(site: &mut FullSnapshot, name: &str, pods: &[Pod]) {
     let endpoints = pods.iter().map(|&(pod, node, state)| Endpoint {
         ready: state == Ready,
         serving: state != Starting,
@@ -116,9 +116,10 @@ fn check((is_local, [is_shared, is_layer2], [s0, s1], new_pods): Case, reader: u
         let now = ironlb_testkit::seconds(seconds);
         let decided =
             Decided { step: step(&reduced, &node.view, &mut memories[0], now), snapshot: reduced, ..node.decide() };
-        prop_assert_eq!(&decided.step, &step(&node.site, &node.view, &mut memories[1], now));
+        let complete = node.site.unreduced();
+        prop_assert_eq!(&decided.step, &step(&complete, &node.view, &mut memories[1], now));
         let inputs = node.inputs(&decided);
-        prop_assert_eq!(inputs.plan(), RuleInputs { snapshot: &node.site, ..inputs }.plan());
+        prop_assert_eq!(inputs.plan(), RuleInputs { snapshot: &complete, ..inputs }.plan());
     }
     Ok(())
 }

@@ -11,11 +11,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, Objects, Snapshot};
+use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, Objects};
 use ironlb_membership::{Config, Hello, Keys, Notice, ObservationKind, Timing};
 use ironlb_model::{
-    Endpoints, EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Reducer, SpeakerReport, SplitMix64,
-    Timestamp,
+    EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, ReducedEndpoints, Reducer, SpeakerReport,
+    SplitMix64, Timestamp,
 };
 use ironlb_nftables_rules::ConnectionDraining;
 use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output, Speaker, WriteThrottle};
@@ -110,7 +110,7 @@ enum Message {
     /// The announcement of another owner arrives.
     Claimed(Lan, IpAddr, MacAddr),
     Keys(Vec<HelloKey>),
-    Snapshot(Arc<Snapshot>),
+    Snapshot(Arc<FullSnapshot>),
     Facts,
     Interfaces,
     /// An attempt to take the lock, with the claims if the other speaker has given them.
@@ -142,7 +142,7 @@ pub(crate) struct Process {
     decision: Option<Arc<Decision>>,
     rules: RulesThread,
     pods: EndpointsMap,
-    reducer: Reducer<Endpoints>,
+    reducer: Reducer<ReducedEndpoints>,
     facts: LocalFacts,
     /// Set while it waits for the lock. True if it asks for it.
     taking: Option<bool>,
@@ -194,9 +194,9 @@ pub(crate) struct Node {
     /// The speaker with the lock, and the one that has asked for it.
     lock: Option<(Pid, Option<Pid>)>,
     kept: (HandOver, Vec<HelloKey>),
-    pub(crate) kept_snapshot: Option<Arc<Snapshot>>,
+    pub(crate) kept_snapshot: Option<Arc<FullSnapshot>>,
     /// The objects that its kubelet and kube-proxy know.
-    pub(crate) view: Arc<Snapshot>,
+    pub(crate) view: Arc<FullSnapshot>,
     /// For how long the API server has not heard its kubelet, and its speaker.
     silent: [Duration; 2],
     /// Its Speaker object with all fields.
@@ -230,7 +230,7 @@ pub(crate) struct Cluster {
     pub(crate) processes: Vec<Process>,
     pub(crate) nodes: Vec<Node>,
     /// The objects in the API server.
-    pub(crate) site: Arc<Snapshot>,
+    pub(crate) site: Arc<FullSnapshot>,
     /// True if `site` has a change that the watches have not sent.
     has_changed: bool,
     /// How often a speaker has changed what all speakers watch.
@@ -274,7 +274,7 @@ pub(crate) fn signed(hello: &Hello) -> Vec<u8> {
 }
 
 /// All Speaker objects show the first key.
-pub(crate) fn with_first_key(mut site: Snapshot) -> Snapshot {
+pub(crate) fn with_first_key(mut site: FullSnapshot) -> FullSnapshot {
     let id = Keys::new(&[key(1)]).newest_id().map(str::to_owned);
     site.speakers.values_mut().for_each(|report| Arc::make_mut(report).key_id.clone_from(&id));
     site
@@ -297,7 +297,7 @@ impl Cluster {
         Self::of(site::site(nodes, vips), seed, bug)
     }
 
-    pub(crate) fn of(site: Snapshot, seed: u64, bug: Bug) -> Self {
+    pub(crate) fn of(site: FullSnapshot, seed: u64, bug: Bug) -> Self {
         let site = Arc::new(with_first_key(site));
         let start = Timestamp::from_millis(1_000_000);
         let mut cluster = Self {

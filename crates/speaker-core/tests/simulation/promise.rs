@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_announce::Snapshot;
+use ironlb_announce::FullSnapshot;
 use ironlb_model::{IpFamily, Service, ServiceId, TrafficPolicy};
 
 use crate::cluster::{CLUSTER, Cluster, FRONT, Lan, lan_of};
@@ -66,7 +66,7 @@ pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
 }
 
 /// The oldest Service of the vip.
-fn service(objects: &Snapshot, vip: IpAddr) -> Option<&Service> {
+fn service(objects: &FullSnapshot, vip: IpAddr) -> Option<&Service> {
     objects.services.values().find(|service| service.addresses().any(|own| own == vip)).map(|service| &**service)
 }
 

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::Snapshot;
+use ironlb_announce::FullSnapshot;
 use ironlb_model::{
     Announcement, Asn, BgpConf, BgpPeer, Eip, GracefulRestart, InterfaceChoice, IpFamily, LocalBgpConfig, Neighbor,
     Peering, SplitMix64, TrafficPolicy,
@@ -113,7 +113,7 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
 }
 
 /// Adds the BgpConf, and the BgpPeer of the router.
-pub(crate) fn add_router(site: &mut Snapshot) {
+pub(crate) fn add_router(site: &mut FullSnapshot) {
     let families = [IpFamily::V4].into();
     let graceful_restart =
         Some(GracefulRestart { restart_time: RESTART_TIME, helper_only: false, notification: false });

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, MAX_OWNED, Objects, Snapshot};
+use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MAX_OWNED, Objects};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
 use ironlb_model::{HelloKey, InterfaceName, MacAddr, Reducer, Timestamp, TrafficPolicy};
 use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output};
@@ -86,11 +86,11 @@ fn eth0() -> InterfaceName {
 }
 
 impl Lan {
-    fn new(nodes: u32, timing: Timing, snapshot: &Snapshot) -> Self {
+    fn new(nodes: u32, timing: Timing, snapshot: &FullSnapshot) -> Self {
         Self::with_label(nodes, timing, snapshot, ExcludeLabel::LastResort)
     }
 
-    fn with_label(nodes: u32, timing: Timing, snapshot: &Snapshot, label: ExcludeLabel) -> Self {
+    fn with_label(nodes: u32, timing: Timing, snapshot: &FullSnapshot, label: ExcludeLabel) -> Self {
         let now = Timestamp::from_millis(1_000_000);
         let speaker = |n| {
             let mut speaker = Speaker::new(n, timing, label, "", now);
@@ -103,7 +103,7 @@ impl Lan {
         lan
     }
 
-    fn show(&mut self, snapshot: &Snapshot) {
+    fn show(&mut self, snapshot: &FullSnapshot) {
         let snapshot = with_first_key(snapshot.clone());
         for (speaker, n) in self.speakers.iter_mut().zip(0..) {
             speaker.handle_input(

@@ -19,7 +19,7 @@ fn bytes(kept: &KeptSnapshot, version: &str) -> Vec<u8> {
 }
 
 /// One of each kind of value that a speaker reads.
-fn everything(nodes: u32, services: u32, number: u32) -> Snapshot {
+fn everything(nodes: u32, services: u32, number: u32) -> FullSnapshot {
     let mut all = site::site(nodes, services);
     site::edit_eip(&mut all, |eip| {
         eip.node_selector = Some(Selector::labels([("zone".to_owned(), "a".to_owned())].into()));

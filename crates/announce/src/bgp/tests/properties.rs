@@ -129,7 +129,7 @@ fn with_peers(peers: &[Peer]) -> Snapshot {
 fn put_both(snapshot: &mut Snapshot, nodes: &BTreeSet<u32>) {
     let both = |n: &u32| [IpFamily::V4, IpFamily::V6].map(|family| Endpoint { family, ..endpoint(0, *n) });
     let endpoints = nodes.iter().flat_map(both).collect();
-    snapshot.endpoints.insert(ServiceId::new("default", "both"), Arc::new(Endpoints::new(endpoints)));
+    snapshot.endpoints.insert(ServiceId::new("default", "both"), Arc::new(Endpoints::new(endpoints).into()));
 }
 
 /// Establishes some of each node's sessions with some of their families, and puts them into the nodes' reports.

@@ -240,7 +240,7 @@ fn local_needs_an_endpoint(site: &Site, decide: Decide) -> Result<(), String> {
     for (view, found) in site.views.iter().zip(all(site, decide)) {
         for vip in found.layer2.keys() {
             let may = site.snapshot.services.values().filter(|s| s.addresses().any(|a| a == *vip)).any(|s| {
-                let endpoints = site.snapshot.endpoints.get(&s.id);
+                let endpoints = site.snapshot.endpoints.get(&s.id).and_then(|reduced| reduced.on_nodes());
                 endpoints.is_some_and(|e| match s.traffic_policy {
                     TrafficPolicy::Local => e.all().iter().any(|e| e.ready && e.node.as_ref() == Some(&view.node)),
                     TrafficPolicy::Cluster => e.all().iter().any(|e| e.ready),

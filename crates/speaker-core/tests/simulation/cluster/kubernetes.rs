@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::Snapshot;
+use ironlb_announce::FullSnapshot;
 use ironlb_model::{Endpoint, Endpoints, PodAddress, Port, SliceTargets, Transport};
 
 use super::{Bug, CLUSTER, Cluster, Event, Message, Pid};
@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     /// Changes the objects. The watches send them within `latest` milliseconds.
-    pub(crate) fn edit(&mut self, latest: u64, change: impl FnOnce(&mut Snapshot)) {
+    pub(crate) fn edit(&mut self, latest: u64, change: impl FnOnce(&mut FullSnapshot)) {
         let site = Arc::make_mut(&mut self.site);
         change(site);
         let is_ready = |endpoint: &Endpoint| endpoint.node.as_ref().is_none_or(|node| site.nodes[node].ready);
@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// The objects as a speaker with [`Cluster::bug`] sees them.
-    pub(super) fn as_seen(&self, node: u32, mut snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
+    pub(super) fn as_seen(&self, node: u32, mut snapshot: Arc<FullSnapshot>) -> Arc<FullSnapshot> {
         match self.bug {
             Bug::ForgetsEarlierKeys => Arc::make_mut(&mut snapshot).speakers.clear(),
             Bug::IgnoresOtherLans | Bug::TrustsOldReports | Bug::IgnoresKeptRoutes => {

@@ -31,13 +31,13 @@ impl Lan {
 }
 
 /// The speakers of the first nodes, after their start.
-fn started(speakers: u32, site: &Snapshot) -> Lan {
+fn started(speakers: u32, site: &FullSnapshot) -> Lan {
     let mut lan = Lan::new(speakers, Timing::default(), site);
     lan.wait(3000);
     lan
 }
 
-fn report_of(site: &mut Snapshot, node: u32) -> &mut SpeakerSummary {
+fn report_of(site: &mut FullSnapshot, node: u32) -> &mut SpeakerSummary {
     Arc::make_mut(site.speakers.get_mut(&node_name(node)).unwrap())
 }
 
@@ -137,7 +137,7 @@ fn the_last_report_keeps_a_lan_without_a_carrier() {
 }
 
 /// Of two speakers, n0 owns the vip and has rules. Its path checks never get a result.
-fn with_pending_path_checks(site: &Snapshot) -> Lan {
+fn with_pending_path_checks(site: &FullSnapshot) -> Lan {
     let mut n1_drained = site.clone();
     edit_node(&mut n1_drained, 1, |node| node.drain = Some(DrainCause::Annotation));
     let mut lan = started(2, &n1_drained);
@@ -182,7 +182,7 @@ fn a_node_that_is_about_to_stop_does_not_wait_for_its_path_check() {
 }
 
 /// Two nodes with pods of one Service, whose Eip has only BGP.
-fn bgp_site() -> Snapshot {
+fn bgp_site() -> FullSnapshot {
     let mut site = site(2, 1);
     edit_eip(&mut site, |eip| eip.announcement = Announcement::Bgp);
     add_router(&mut site);
@@ -190,7 +190,7 @@ fn bgp_site() -> Snapshot {
 }
 
 /// The speaker of n0, with a session from its address on `eth1`.
-fn with_session(site: &Snapshot) -> Lan {
+fn with_session(site: &FullSnapshot) -> Lan {
     let session = Established {
         local_address: ip("192.168.0.1"),
         families: [IpFamily::V4].into(),

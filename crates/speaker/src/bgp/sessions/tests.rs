@@ -16,7 +16,7 @@ use crate::testing::{peering, site};
 
 /// Three nodes, one Service in a pool with protocol bgp, and these BgpPeers.
 fn with_peers(peers: &[(&str, Peering)]) -> Snapshot {
-    let mut snapshot = site::site(3, 1);
+    let mut snapshot = site::site(3, 1).unreduced();
     site::edit_eip(&mut snapshot, |eip| eip.announcement = Announcement::Bgp);
     let local_config = LocalBgpConfig {
         asn: Asn::new(64_512),

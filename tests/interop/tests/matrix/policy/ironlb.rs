@@ -26,7 +26,7 @@ pub(super) fn read(file: &str) -> Result<Policy> {
 }
 
 pub(super) fn routes(network: &Network, file: &str) -> Result<BTreeSet<Route>> {
-    let snapshot = cluster(network, read(file)?)?;
+    let snapshot = cluster(network, read(file)?)?.unreduced();
     let view = LocalView { candidates: snapshot.nodes.keys().cloned().collect(), ..LocalView::new(site::node_name(0)) };
     let decision = step(&snapshot, &view, &mut Memory::default(), Timestamp::ZERO).announcements;
     ensure!(decision.withheld.is_empty(), "{:?}", decision.withheld);
