@@ -23,7 +23,7 @@ pub(crate) type Keys = Arc<BTreeMap<IpAddr, Arc<str>>>;
 const BACKLOG: i32 = 64;
 
 /// Delay after an accept failed because the process or the kernel has no free file descriptor or memory.
-const OUT_OF_DESCRIPTORS: Duration = Duration::from_millis(200);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The listening sockets: one for each address. "All addresses" means one for each family. So a failure of one affects
 /// no other.
@@ -136,7 +136,7 @@ async fn accept_until_error(
                 Err(error) if is_connection_error(&error) => {}
                 Err(error) if is_out_of_resources(&error) => {
                     warn!(%error, "cannot accept a connection; trying again");
-                    tokio::time::sleep(OUT_OF_DESCRIPTORS).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
                 Err(error) => return error,
             },

@@ -16,7 +16,7 @@ const BUSY: u32 = 100;
 const PERIOD: Duration = Duration::from_millis(250);
 
 /// Chosen: several periods, because the sample is random.
-const STAYS_BUSY: Duration = Duration::from_secs(1);
+const BUSY_HOLD_TIME: Duration = Duration::from_secs(1);
 
 /// A jump of classic BPF skips at most 255 instructions. A node probes 100 new vips at once.
 const MAX_ADDRESSES: usize = 250;
@@ -62,7 +62,7 @@ impl Probed {
         self.others = self.others.saturating_add(if is_sampled { Self::SAMPLE } else { 1 });
         if self.others >= BUSY {
             self.has_changed |= !is_sampled;
-            self.busy_until = Some(now + STAYS_BUSY);
+            self.busy_until = Some(now + BUSY_HOLD_TIME);
         }
     }
 

@@ -11,11 +11,11 @@ use tracing::{debug, info};
 
 /// How long answers for `can_reach:` and the gateways are valid while no interface changes. Chosen: a look-up costs 8
 /// us (measured).
-const INTERFACES_VALID: Duration = Duration::from_secs(5);
+const INTERFACE_LOOKUP_LIFETIME: Duration = Duration::from_secs(5);
 
 /// How long answers for aggregates are valid. Chosen: an aggregate costs six look-ups, and an administrator who adds a
 /// discard route waits this long for the report.
-const AGGREGATES_VALID: Duration = Duration::from_secs(10);
+const AGGREGATE_LOOKUP_LIFETIME: Duration = Duration::from_secs(10);
 
 /// At most this many aggregates are checked. Chosen: ten times what a report lists, and a few milliseconds of work.
 const MAX_AGGREGATES: usize = 1000;
@@ -61,7 +61,7 @@ impl Routes {
 
     /// Asks again for new targets and expired answers. Targets without a route are left out.
     pub(crate) async fn refresh(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
-        let is_fresh = self.asked_at.is_some_and(|at| now.since(at) < INTERFACES_VALID);
+        let is_fresh = self.asked_at.is_some_and(|at| now.since(at) < INTERFACE_LOOKUP_LIFETIME);
         if !is_fresh || targets != self.targets {
             self.look_up(targets, now).await;
         }
@@ -147,12 +147,12 @@ impl Aggregates {
         if self.advertised.is_empty() {
             return None;
         }
-        Some(self.asked_at.map_or(Timestamp::ZERO, |at| at + AGGREGATES_VALID))
+        Some(self.asked_at.map_or(Timestamp::ZERO, |at| at + AGGREGATE_LOOKUP_LIFETIME))
     }
 
     /// Asks again for expired answers.
     pub(crate) async fn refresh(&mut self, now: Timestamp) {
-        if self.asked_at.is_some_and(|at| now.since(at) < AGGREGATES_VALID) {
+        if self.asked_at.is_some_and(|at| now.since(at) < AGGREGATE_LOOKUP_LIFETIME) {
             return;
         }
 

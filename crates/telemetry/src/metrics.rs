@@ -19,7 +19,7 @@ use crate::process::{PROCESS_METRICS, Process};
 
 /// Scrapes share a page for this time for each of its bytes: 1 s for 1 MB. Every host can scrape, and so all of them
 /// together make the process encode and keep at most 1 MB a second.
-const SHARED_PER_BYTE: Duration = Duration::from_micros(1);
+const PAGE_LIFETIME_PER_BYTE: Duration = Duration::from_micros(1);
 
 /// What a metric means.
 #[derive(Debug, Clone, Copy)]
@@ -191,7 +191,7 @@ impl Metrics {
         shared.take_if(|(_, until)| *until <= now);
         let (page, _) = shared.get_or_insert_with(|| {
             let page = self.encode().into_boxed_str().into_boxed_bytes();
-            let until = now + SHARED_PER_BYTE * u32::try_from(page.len()).unwrap_or(u32::MAX);
+            let until = now + PAGE_LIFETIME_PER_BYTE * u32::try_from(page.len()).unwrap_or(u32::MAX);
             (page.into(), until)
         });
         page.clone()

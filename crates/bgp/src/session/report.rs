@@ -19,13 +19,13 @@ use crate::status::{SessionStatus, SharedStatus};
 const NUMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The same, after the peer has received all routes: readers wait for this.
-const NUMBERS_AFTER_ALL_ROUTES: Duration = Duration::from_millis(100);
+const FINAL_NUMBERS_DELAY: Duration = Duration::from_millis(100);
 
 /// How long the error "unreachable" stays in the status although later attempts end with a timeout. The kernel reports
 /// an unreachable neighbor after three seconds, but most attempts are shorter. So only some attempts get this error.
 /// Without this time, the status would alternate between the two errors while the peer is away. Chosen: many times
 /// longer than the time between two such errors.
-const UNREACHABLE_KEPT: Duration = Duration::from_mins(5);
+const UNREACHABLE_ERROR_LIFETIME: Duration = Duration::from_mins(5);
 
 /// The log has at most this many bytes of a message. Chosen: enough for a usual OPEN, and for the attributes of a usual
 /// UPDATE.
@@ -204,7 +204,7 @@ impl Report {
             self.unreachable = Some((error.to_string(), now));
         }
         let is_kept = self.unreachable.as_ref().is_some_and(|(message, at)| {
-            self.status.trouble.as_ref() == Some(message) && now.since(*at) < UNREACHABLE_KEPT
+            self.status.trouble.as_ref() == Some(message) && now.since(*at) < UNREACHABLE_ERROR_LIFETIME
         });
         if !(error.is_silence() && is_kept) {
             self.set_trouble(error);
@@ -276,7 +276,7 @@ impl Report {
     }
 
     pub(super) fn next_update(&self) -> Option<Timestamp> {
-        let wait = if self.has_just_drained { NUMBERS_AFTER_ALL_ROUTES } else { NUMBERS_INTERVAL };
+        let wait = if self.has_just_drained { FINAL_NUMBERS_DELAY } else { NUMBERS_INTERVAL };
         self.is_stale.then(|| self.updated_at + wait)
     }
 

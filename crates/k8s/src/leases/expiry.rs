@@ -20,7 +20,7 @@ pub(crate) const EXPIRES_AFTER: Duration = Duration::from_secs(30);
 
 /// After an outage, speakers have this time to renew their Leases. Chosen: kube-proxy on another node may find the API
 /// server much later, and conditions still follow within a minute.
-const AFTER_OUTAGE: Duration = Duration::from_secs(50);
+const OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(50);
 
 /// A longer time between two lists means that one has failed.
 const LONGEST_GAP: Duration = Duration::from_secs(9);
@@ -68,7 +68,7 @@ impl Silence {
             let deadline = match self.deadlines.get(&node) {
                 // A speaker that is already silent stays silent, even after an outage.
                 Some(None) if !is_renewed => None,
-                _ if was_unreadable || was_unwritable => Some(now + AFTER_OUTAGE),
+                _ if was_unreadable || was_unwritable => Some(now + OUTAGE_GRACE_PERIOD),
                 Some(Some(deadline)) if !is_renewed => (*deadline > now).then_some(*deadline),
                 _ => Some(now + EXPIRES_AFTER),
             };

@@ -11,7 +11,7 @@ use ironlb_model::{IpFamily, Node, NodeName, Outage, Timestamp};
 
 use super::candidates::{Candidate, pods_on};
 use super::ping_targets::PingTargets;
-use super::suspect::{BETWEEN_SPEAKERS, MISSED, QUIET, RARER, Silence, Suspect, turns};
+use super::suspect::{BETWEEN_SPEAKERS, MISSED, QUIET_PERIOD, RARER, Silence, Suspect, turns};
 use super::trust::Trust;
 use crate::RuleInputs;
 
@@ -189,7 +189,7 @@ impl PingedNodes {
         let period = inputs.ping_period();
         // Hellos may still arrive. And a first ping needs ARP or NDP, so speakers and nodes take turns.
         let earlier = inputs.pinging_speakers().filter(|other| **other < inputs.report.node).count();
-        let mut first_at = now + QUIET + turns(earlier);
+        let mut first_at = now + QUIET_PERIOD + turns(earlier);
 
         for node in nodes {
             let Some(address) = inputs.ping_address(node) else { continue };

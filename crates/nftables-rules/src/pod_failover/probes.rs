@@ -10,7 +10,7 @@ use std::time::Duration;
 use ironlb_model::{Interface, InterfaceName, LostHellos, MacAddr, Node, NodeName, Outage, Timestamp};
 
 use super::candidates::{Candidate, pods_on};
-use super::suspect::{MISSED, QUIET, RARER, Silence, Suspect, turns};
+use super::suspect::{MISSED, QUIET_PERIOD, RARER, Silence, Suspect, turns};
 use super::trust::Trust;
 use crate::inputs::is_on_link;
 use crate::{LostNodes, RuleInputs};
@@ -109,7 +109,7 @@ impl Probed {
         let Target { interface, address, witnesses, .. } = &self.target;
         // After a probe without an answer, the node may have another MAC address.
         let mut probes = vec![(interface.clone(), *address, self.mac.take().unwrap_or(MacAddr::BROADCAST))];
-        if is_silent && self.host_heard_at.is_none_or(|at| now.since(at) >= QUIET) {
+        if is_silent && self.host_heard_at.is_none_or(|at| now.since(at) >= QUIET_PERIOD) {
             probes.extend(witnesses.iter().map(|host| (interface.clone(), *host, MacAddr::BROADCAST)));
         }
         probes

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ironlb_model::{Outage, PodAddress, ServiceId, Timestamp};
 
 use super::candidates::PodsOnNode;
-use super::trust::KUBE_PROXY_FOLLOWS;
+use super::trust::KUBE_PROXY_LAG;
 
 /// A node is dead after this many probes without an answer. After as many without any frame, this node is cut off.
 pub(super) const MISSED: u32 = 3;
@@ -15,7 +15,7 @@ pub(super) const MISSED: u32 = 3;
 pub(super) const BETWEEN_SPEAKERS: Duration = Duration::from_millis(125);
 
 /// Other hosts are probed too after this time without a frame. Chosen: the longest interval between hellos.
-pub(super) const QUIET: Duration = Duration::from_millis(500);
+pub(super) const QUIET_PERIOD: Duration = Duration::from_millis(500);
 
 /// A node without a ready pod, or one that drops pings, is probed this many times less often. Chosen: it can be off for
 /// weeks, and then gets one broadcast a second from all speakers together.
@@ -65,7 +65,7 @@ impl Pods {
     fn set_listed(&mut self, listed: Vec<PodAddress>, is_node_dead: bool, now: Timestamp) {
         self.avoided_until.take_if(|until| *until <= now);
         if listed != self.listed && self.are_avoided(is_node_dead) {
-            let followed_at = now + KUBE_PROXY_FOLLOWS;
+            let followed_at = now + KUBE_PROXY_LAG;
             self.avoided_until = Some(self.avoided_until.map_or(followed_at, |until| until.min(followed_at)));
         }
         self.listed = listed;

@@ -8,7 +8,7 @@ use crate::RuleInputs;
 
 /// The time in which kube-proxy follows a change that this speaker has seen. Chosen: it changes its rules once a second
 /// (`minSyncPeriod`).
-pub(super) const KUBE_PROXY_FOLLOWS: Duration = Duration::from_secs(2);
+pub(super) const KUBE_PROXY_LAG: Duration = Duration::from_secs(2);
 
 /// The objects count for this long after the last contact, whatever kube-proxy knows. Chosen: if one of several API
 /// servers dies with the node, a speaker has found another one by then.
@@ -30,7 +30,7 @@ impl Trust {
             return Self::AllNodes;
         };
         match inputs.proxy_changed_at {
-            Some(changed_at) if changed_at.since(last_contact) > KUBE_PROXY_FOLLOWS => Self::NoNode,
+            Some(changed_at) if changed_at.since(last_contact) > KUBE_PROXY_LAG => Self::NoNode,
             Some(_) => Self::AllNodes,
             None => Self::AvoidedNodes,
         }

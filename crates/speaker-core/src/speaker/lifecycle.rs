@@ -19,7 +19,7 @@ const TAKE_WITHIN: Duration = Duration::from_secs(5);
 
 /// A speaker that has released the lock does not take it for this long. Chosen: the other speaker needs microseconds,
 /// and other nodes wait for 2 s before they take the vips.
-const LEFT_TO_OTHER: Duration = Duration::from_millis(500);
+const RELOCK_DELAY: Duration = Duration::from_millis(500);
 
 /// An older speaker of this node stays for this long until the sessions with routers are up again. Chosen: a session
 /// that needs longer was down before.
@@ -31,7 +31,7 @@ const RULES_WITHIN: Duration = Duration::from_secs(3);
 
 /// The wait between the last withdrawals and the end of the sessions. Chosen: many times what a router needs to read
 /// them.
-const WITHDRAWAL: Duration = Duration::from_secs(1);
+const WAIT_AFTER_WITHDRAWAL: Duration = Duration::from_secs(1);
 
 /// The longest wait for the report that removes this node from the rings. Chosen: a speaker writes its report at most
 /// every 2 s.
@@ -183,7 +183,7 @@ impl Speaker {
         // A drained node first withdraws the routes that other nodes take over. A restart changes no route.
         let is_drained = self.own_node().is_some_and(|node| node.drain.is_some());
         let close_at = match self.sessions.and_then(|sessions| sessions.withdrawn_at) {
-            Some(withdrawn_at) if is_drained => withdrawn_at.min(self.now + SHUTDOWN_WAIT) + WITHDRAWAL,
+            Some(withdrawn_at) if is_drained => withdrawn_at.min(self.now + SHUTDOWN_WAIT) + WAIT_AFTER_WITHDRAWAL,
             _ => self.now,
         };
 
@@ -272,7 +272,7 @@ impl Speaker {
         self.memory = Memory { follows_another: true, ..Memory::default() };
         self.planned_moves = PlannedMoves::default();
 
-        self.lifecycle = Lifecycle::Standby(Some(self.now + LEFT_TO_OTHER));
+        self.lifecycle = Lifecycle::Standby(Some(self.now + RELOCK_DELAY));
         self.outputs.push_back(Output::GiveLock(claims));
 
         // The container of the old pod may have restarted and asked. Kubernetes stops that pod only when this one is
