@@ -12,7 +12,7 @@ use crate::Site;
 
 /// The time between two faults. A speaker takes no vips in its first second, and the kernel of a client keeps a new MAC
 /// address of a vip for a second (`locktime` in arp(7)).
-pub const SETTLED: Duration = Duration::from_secs(1);
+pub const SETTLING_TIME: Duration = Duration::from_secs(1);
 
 /// The addresses of the ten Services, when nodes answer for all of them.
 pub async fn vips(site: &Site) -> Result<Vec<IpAddr>> {
@@ -51,7 +51,7 @@ pub async fn power_cut(site: &mut Site, vips: &[IpAddr], has_api_server: bool) -
     let victim = owners.values().copied().max_by_key(|node| owned(*node)).context("an owner")?;
     let mut number = 0..;
     probes.retain(|_| number.next().and_then(|n| owners.get(&n)) == Some(&victim));
-    tokio::time::sleep(SETTLED).await;
+    tokio::time::sleep(SETTLING_TIME).await;
     if !has_api_server {
         site.server.signal("STOP")?;
     }

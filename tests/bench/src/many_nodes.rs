@@ -20,7 +20,7 @@ use crate::{Change, Costs, Process, Site, service};
 const SERVICES: usize = 10;
 
 /// An incident is over when no status was written for this long. Chosen: longer than ironlb delays any write.
-const QUIET: Duration = Duration::from_secs(6);
+const QUIET_PERIOD: Duration = Duration::from_secs(6);
 
 /// An overloaded API server needs minutes for a common start.
 const PATIENCE: Duration = Duration::from_mins(10);
@@ -208,7 +208,7 @@ impl ManyNodes {
         let mut last = self.meter.read(&self.site).await?;
         let deadline = last.time + PATIENCE;
         loop {
-            tokio::time::sleep(QUIET).await;
+            tokio::time::sleep(QUIET_PERIOD).await;
             let next = self.meter.read(&self.site).await?;
             if next.writes == last.writes {
                 return Ok(next);

@@ -34,7 +34,7 @@ impl Default for ArpQuery {
 }
 
 /// How long to wait for missing replies if some arrived. Chosen: longer than a busy machine delays a process.
-const LATE: Duration = Duration::from_secs(5);
+const LATE_REPLY_WAIT: Duration = Duration::from_secs(5);
 
 /// One reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -122,7 +122,7 @@ fn ask_here(interface: &str, ip: Ipv4Addr, query: ArpQuery) -> io::Result<ArpAns
     let count = |answers: &ArpAnswers| answers.by_request.iter().map(Vec::len).sum::<usize>();
     let (begin, wanted) = (Instant::now(), answers.requests());
     // Some replies are late. They arrive before replies to later requests.
-    while (1..wanted).contains(&count(&answers)) && begin.elapsed() < LATE {
+    while (1..wanted).contains(&count(&answers)) && begin.elapsed() < LATE_REPLY_WAIT {
         let late = collect(&socket, ip, Instant::now(), query.window + query.linger)?;
         if let Some(last) = answers.by_request.last_mut() {
             last.extend(late);

@@ -15,7 +15,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(300);
 
 /// Longer waits are printed, to show where a slow run spends its time.
-const REPORTED: Duration = Duration::from_secs(15);
+const REPORT_AFTER: Duration = Duration::from_secs(15);
 
 /// Calls `look` until it returns a value.
 ///
@@ -33,7 +33,7 @@ where
         // A call that hangs must not outlive the deadline.
         match tokio::time::timeout_at(deadline.into(), look()).await {
             Ok(Ok(Some(value))) => {
-                if began.elapsed() >= REPORTED {
+                if began.elapsed() >= REPORT_AFTER {
                     eprintln!("    waited {:.0?} for {what}", began.elapsed());
                 }
                 return Ok(value);

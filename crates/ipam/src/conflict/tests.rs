@@ -19,45 +19,45 @@ fn claimed(addresses: &[&str]) -> Overlay {
     Overlay { conflicts: ips(addresses).into_iter().map(|a| (a, claim("n1"))).collect(), ..Overlay::default() }
 }
 
-const COUNTS: Duration = Duration::from_secs(60);
+const LIFETIME: Duration = Duration::from_secs(60);
 
 #[test]
 fn claim_counts_for_a_minute_after_it_was_last_heard() {
     let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[]);
     let mut conflicts = ConflictMemory::default();
     let active = |conflicts: &mut ConflictMemory, snapshot: &Snapshot, now| {
-        conflicts.observe(snapshot, COUNTS, now).into_keys().collect::<Vec<_>>()
+        conflicts.observe(snapshot, LIFETIME, now).into_keys().collect::<Vec<_>>()
     };
     assert_eq!(active(&mut conflicts, &snapshot, seconds(1)), ips(&[]));
-    assert_eq!(conflicts.first_end(COUNTS, seconds(1)), None);
+    assert_eq!(conflicts.first_end(LIFETIME, seconds(1)), None);
 
     // The time in the report comes from the clock of another machine, which may be wrong by a year. Only a change of
     // the time matters.
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 31_000_000)]);
     assert_eq!(active(&mut conflicts, &snapshot, seconds(10)), ips(&["10.0.0.1"]));
-    assert_eq!(conflicts.first_end(COUNTS, seconds(10)), Some(seconds(70)));
+    assert_eq!(conflicts.first_end(LIFETIME, seconds(10)), Some(seconds(70)));
     assert_eq!(active(&mut conflicts, &snapshot, seconds(69)), ips(&["10.0.0.1"]));
 
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 31_000_003)]);
     assert_eq!(active(&mut conflicts, &snapshot, seconds(69)), ips(&["10.0.0.1"]));
-    assert_eq!(conflicts.first_end(COUNTS, seconds(69)), Some(seconds(129)));
+    assert_eq!(conflicts.first_end(LIFETIME, seconds(69)), Some(seconds(129)));
     assert_eq!(
         active(&mut conflicts, &snapshot, seconds(129)),
         ips(&[]),
         "the report still lists the claim, but with no new time"
     );
-    assert_eq!(conflicts.first_end(COUNTS, seconds(129)), None);
+    assert_eq!(conflicts.first_end(LIFETIME, seconds(129)), None);
     assert_eq!(active(&mut conflicts, &snapshot, seconds(500)), ips(&[]));
-    assert_eq!(conflicts.first_end(COUNTS, seconds(500)), None);
+    assert_eq!(conflicts.first_end(LIFETIME, seconds(500)), None);
 
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 31_000_900)]);
     assert_eq!(active(&mut conflicts, &snapshot, seconds(501)), ips(&["10.0.0.1"]));
-    assert_eq!(conflicts.first_end(COUNTS, seconds(501)), Some(seconds(561)));
+    assert_eq!(conflicts.first_end(LIFETIME, seconds(501)), Some(seconds(561)));
 
     // The speaker corrects a false write.
     report_conflicts(&mut snapshot, "n1", &[]);
     assert_eq!(active(&mut conflicts, &snapshot, seconds(502)), ips(&[]));
-    assert_eq!(conflicts.first_end(COUNTS, seconds(502)), None);
+    assert_eq!(conflicts.first_end(LIFETIME, seconds(502)), None);
 }
 
 #[test]
@@ -101,10 +101,10 @@ fn a_full_list_ends_no_conflict_on_the_address_of_a_service() {
         let mut snapshot = snapshot(&[eip("a", "10.0.0.0/24")], &[service("n/s").holds(&["10.0.0.1"])]);
         let mut conflicts = ConflictMemory::default();
         report_conflicts(&mut snapshot, "n1", &all[..MAX_CONFLICTS]);
-        conflicts.observe(&snapshot, COUNTS, seconds(0));
+        conflicts.observe(&snapshot, LIFETIME, seconds(0));
 
         report_conflicts(&mut snapshot, "n1", &all[dropped..]);
-        let found = conflicts.observe(&snapshot, COUNTS, seconds(now));
+        let found = conflicts.observe(&snapshot, LIFETIME, seconds(now));
         assert_eq!(found.contains_key(&ip("10.0.0.1")), stays, "{name}");
         assert!(!found.contains_key(&ip("10.0.0.2")), "{name}: a node cannot block more free addresses than it lists");
     }
@@ -118,7 +118,7 @@ fn only_hosts_outside_the_cluster_cause_conflicts() {
     report_conflicts(&mut snapshot, "gone", &[("10.0.0.5", 5, 5)]);
     snapshot.nodes.remove(&NodeName::from("gone"));
     Arc::make_mut(snapshot.speakers.get_mut(&NodeName::from("n2")).unwrap()).macs = vec![mac(1)];
-    let claims = ConflictMemory::default().observe(&snapshot, COUNTS, seconds(1));
+    let claims = ConflictMemory::default().observe(&snapshot, LIFETIME, seconds(1));
     let found: Vec<String> = claims.iter().map(|(a, c)| format!("{a} {} {}", c.mac, c.node)).collect();
     assert_eq!(
         found,
@@ -257,10 +257,10 @@ fn expired_conflict_is_forgotten_when_it_leaves_the_report() {
     let mut snapshot = snapshot(&[eip("a", "10.0.0.1")], &[]);
     let mut conflicts = ConflictMemory::default();
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 7)]);
-    conflicts.observe(&snapshot, COUNTS, seconds(0));
+    conflicts.observe(&snapshot, LIFETIME, seconds(0));
 
     report_conflicts(&mut snapshot, "n1", &[]);
-    conflicts.observe(&snapshot, COUNTS, seconds(0) + CONFLICT_EXPIRY);
+    conflicts.observe(&snapshot, LIFETIME, seconds(0) + CONFLICT_EXPIRY);
 
     assert_eq!(conflicts, ConflictMemory::default());
 }

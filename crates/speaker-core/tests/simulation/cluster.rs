@@ -82,7 +82,7 @@ pub(crate) type Pid = usize;
 pub(crate) const REFRESH_PERIOD: Duration = Duration::from_mins(1);
 
 /// A new speaker waits this long for the API server before it uses its kept snapshot (`docs/design/stale-snapshot.md`).
-const WAITS_FOR_LISTS: Duration = Duration::from_secs(5);
+const LIST_WAIT: Duration = Duration::from_secs(5);
 
 /// The default of `--boot-delay`.
 const BOOT_DELAY: Duration = Duration::from_secs(10);
@@ -748,7 +748,7 @@ impl Cluster {
             contact_at: now,
             lags: true,
             snapshot_at: self.now,
-            decides_from: kept_snapshot.is_some().then_some(self.now + WAITS_FOR_LISTS),
+            decides_from: kept_snapshot.is_some().then_some(self.now + LIST_WAIT),
         });
         let kept = kept_snapshot.map(|kept| Objects::new(&kept, &site::node_name(node), &mut Reducer::default()));
         let kept = kept.map(|kept| Message::Input(Input::KeptSnapshot(kept).into()));

@@ -15,7 +15,7 @@ const SESSIONS: u8 = 50;
 /// How often the cable is cut. Each session counts each time.
 const CUTS: u32 = 10;
 /// How long the CPU cost is measured.
-const MEASURED: Duration = Duration::from_secs(5);
+const MEASURING_TIME: Duration = Duration::from_secs(5);
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Limit for the CPU time of one end, in percent of a core: 1,000 packets a second in each direction. Chosen: twice the
 /// value measured with both cores busy.
@@ -36,7 +36,7 @@ pub(crate) async fn fifty(network: &Network) -> Result<bool> {
     up(&other).await?;
     let before = (processor_time()?, downs(&one));
     let begun = Instant::now();
-    tokio::time::sleep(MEASURED).await;
+    tokio::time::sleep(MEASURING_TIME).await;
     let used = processor_time()?.saturating_sub(before.0).as_secs_f64() / begun.elapsed().as_secs_f64();
     let percent = 100.0 * used / 2.0;
     let measured = format!("{percent:.1} % of a core");

@@ -14,7 +14,7 @@ use ironlb_interop::{Seen, Watcher, processor_time};
 use ironlb_lab::{Network, PATIENCE};
 
 /// Length of each load: many detection times.
-const MEASURED: Duration = Duration::from_secs(2);
+const MEASURING_TIME: Duration = Duration::from_secs(2);
 /// Limit for the detection with all cores busy. Chosen: three times the detection time, and less than a second.
 const DETECTION_LIMIT: Duration = Duration::from_millis(500);
 
@@ -57,7 +57,7 @@ pub(crate) async fn hold(network: &Network) -> Result<bool> {
     up().await?;
     let before = flaps();
     let load = Load::start();
-    tokio::time::sleep(MEASURED).await;
+    tokio::time::sleep(MEASURING_TIME).await;
     let flaps = flaps() - before;
     passed &= row("BFD with all cores busy: sessions that went down", &flaps.to_string(), "0", flaps == 0);
     let begun = Instant::now();
@@ -78,7 +78,7 @@ fn flood(ttl: u32) -> std::io::Result<()> {
     let socket = UdpSocket::bind((std::net::Ipv4Addr::UNSPECIFIED, 50_000))?;
     socket.set_ttl(ttl)?;
     let begun = Instant::now();
-    while begun.elapsed() < MEASURED {
+    while begun.elapsed() < MEASURING_TIME {
         for _ in 0..100 {
             // Valid packets for a session that does not exist.
             let packet = [0x20, 0xc0, 3, 24, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 195, 80, 0, 0, 195, 80, 0, 0, 0, 0];

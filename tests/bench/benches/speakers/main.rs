@@ -11,7 +11,7 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ironlb_bench::failover::{SETTLED, answered, power_cut, vips};
+use ironlb_bench::failover::{SETTLING_TIME, answered, power_cut, vips};
 use ironlb_bench::{Site, row, service};
 use ironlb_lab::arp;
 use ironlb_lab::netns::NIC;
@@ -40,7 +40,7 @@ const PACE: u32 = 500;
 const RESTART: Duration = Duration::from_secs(1);
 
 /// How long all cores are busy.
-const BUSY: Duration = Duration::from_mins(10);
+const BUSY_TIME: Duration = Duration::from_mins(10);
 
 fn main() -> Result<ExitCode> {
     sandbox::run_role()?;
@@ -84,7 +84,7 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
             }
         }
         site.all_hear_each_other().await?;
-        tokio::time::sleep(SETTLED).await;
+        tokio::time::sleep(SETTLING_TIME).await;
         let vips = vips(&site).await?;
         if nodes == 2 && is_wanted("flood") {
             passed &= flood::floods(&mut site, &vips).await?;
@@ -243,7 +243,7 @@ async fn busy_cores(site: &Site) -> Result<bool> {
     let mut loops = (0..cores)
         .map(|_| Command::new("sh").args(["-c", "while :; do :; done"]).spawn())
         .collect::<Result<Vec<_>, _>>()?;
-    tokio::time::sleep(BUSY).await;
+    tokio::time::sleep(BUSY_TIME).await;
     for endless in &mut loops {
         endless.kill()?;
         endless.wait()?;

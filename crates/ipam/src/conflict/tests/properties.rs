@@ -149,7 +149,7 @@ type ReportStep = (u64, [Option<bool>; 2]);
 type Observe = fn(&mut ConflictMemory, &Snapshot, Timestamp) -> BTreeMap<IpAddr, AddressConflict>;
 
 fn correct(conflicts: &mut ConflictMemory, snapshot: &Snapshot, now: Timestamp) -> BTreeMap<IpAddr, AddressConflict> {
-    conflicts.observe(snapshot, COUNTS, now)
+    conflicts.observe(snapshot, LIFETIME, now)
 }
 
 /// Broken: claims still count after the speaker has corrected its report.
@@ -159,8 +159,8 @@ fn uncorrected(
     now: Timestamp,
 ) -> BTreeMap<IpAddr, AddressConflict> {
     let before =
-        by_address(conflicts.heard.iter().filter(|(_, last)| last.seen_at + COUNTS > now).map(|(heard, _)| heard));
-    before.into_iter().chain(conflicts.observe(snapshot, COUNTS, now)).collect()
+        by_address(conflicts.heard.iter().filter(|(_, last)| last.seen_at + LIFETIME > now).map(|(heard, _)| heard));
+    before.into_iter().chain(conflicts.observe(snapshot, LIFETIME, now)).collect()
 }
 
 /// Broken: reported claims count for ever.
@@ -169,7 +169,7 @@ fn never_ending(
     snapshot: &Snapshot,
     now: Timestamp,
 ) -> BTreeMap<IpAddr, AddressConflict> {
-    let mut claims = conflicts.observe(snapshot, COUNTS, now);
+    let mut claims = conflicts.observe(snapshot, LIFETIME, now);
     claims.extend(by_address(reported(snapshot).keys()));
     claims
 }
@@ -204,7 +204,7 @@ fn claim_lasts_a_minute(observe: Observe, steps: &[ReportStep]) -> Result<(), St
             }
         }
         let end = heard.iter().flatten().map(|at| at + 60).filter(|end| *end > now).min();
-        if conflicts.first_end(COUNTS, seconds(now)) != end.map(seconds) {
+        if conflicts.first_end(LIFETIME, seconds(now)) != end.map(seconds) {
             return Err(format!("at {now} the end should be at {end:?}"));
         }
     }

@@ -8,7 +8,7 @@ use super::*;
 const NODES: std::ops::Range<u32> = 2..5;
 
 /// Longer than the time between two probes of a node without a ready pod.
-const ANSWER_IS_HEARD: Duration = Duration::from_secs(10);
+const HEARD_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
 enum Event {
@@ -151,10 +151,10 @@ impl Run {
             let observed_for = unchanged_for.min(now.since(self.awake_since));
             let is_reset = ports.iter().any(|one| one.dead.contains(&(pod(node, 8080), Long)));
             if self.is_up(node) {
-                let must_be_heard = self.answered.contains(&node) || observed_for > ANSWER_IS_HEARD;
+                let must_be_heard = self.answered.contains(&node) || observed_for > HEARD_WITHIN;
                 prop_assert!(!is_reset || !must_be_heard, "node {node} answers, and gets resets at {now}");
                 let is_avoided = avoided.contains_key(&node_name(node));
-                let is_late = observed_for > ANSWER_IS_HEARD + Duration::from_mins(1);
+                let is_late = observed_for > HEARD_WITHIN + Duration::from_mins(1);
                 prop_assert!(!is_avoided || !is_late, "node {node} answers, and is still avoided at {now}");
             }
         }

@@ -9,9 +9,9 @@ use crate::plan::{self, Action, Fault, Limit, Nic, Scope};
 
 /// Failures with less time between them are one outage. With one dead next hop of three, 30 connections in a row work
 /// once in 200 000 times.
-pub(crate) const QUIET: Duration = Duration::from_secs(3);
+pub(crate) const QUIET_PERIOD: Duration = Duration::from_secs(3);
 /// A fault is recorded when its command has ended, and connections that began earlier fail too.
-const EARLY: Duration = Duration::from_secs(5);
+const FAULT_LEAD_TIME: Duration = Duration::from_secs(5);
 /// The number of failures outside all limits that break the promise. Fewer fail when routes move, or on a busy machine.
 const TOO_MANY: usize = 10;
 
@@ -58,7 +58,7 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
     let allowances = allowances(faults, service, is_graceful);
     let allowing = |at: Duration| allowances.iter().filter(move |allowance| allowance.time.contains(&at));
     let mut verdict = Verdict::default();
-    for failures in seen.failed.chunk_by(|one, next| *next - *one < QUIET) {
+    for failures in seen.failed.chunk_by(|one, next| *next - *one < QUIET_PERIOD) {
         let (first, last) = (failures[0], failures[failures.len() - 1]);
         let length = (last - first).as_secs_f32() + crate::site::INTERVAL.as_secs_f32();
         let all = failures.len() + count(&seen.served, first..last);
@@ -86,7 +86,7 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
     }
     // While only a share of the connections fails, both statuses are right.
     let wrong = |shown: &Shown| {
-        let recent = shown.at.saturating_sub(QUIET)..shown.at;
+        let recent = shown.at.saturating_sub(QUIET_PERIOD)..shown.at;
         let is_true = shown.condition.as_ref()?.starts_with("True");
         let (with, against) = if is_true { (&seen.served, &seen.failed) } else { (&seen.failed, &seen.served) };
         let is_wrong = count(with, recent.clone()) == 0 && count(against, recent) > 0;
@@ -111,7 +111,10 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
 /// repeat a SYN.
 fn cut_off_pods(faults: &[Fault], service: usize, at: Duration) -> usize {
     let is_cluster = may_be_cluster(faults, service);
-    faults.iter().filter(|fault| is_cluster && fault.kind.action.cuts_pods() && fault.from < at + EARLY).count()
+    faults
+        .iter()
+        .filter(|fault| is_cluster && fault.kind.action.cuts_pods() && fault.from < at + FAULT_LEAD_TIME)
+        .count()
 }
 
 /// True if kube-proxy may choose an unreachable pod at this time, and pod failover cannot prevent that.
@@ -120,7 +123,8 @@ fn cut_off_pods(faults: &[Fault], service: usize, at: Duration) -> usize {
 /// on the LAN of the clients.
 pub(crate) fn may_get_dead_pod(faults: &[Fault], service: usize, at: Duration) -> bool {
     let seconds = Duration::from_secs;
-    let is_during = |fault: &Fault, after| (fault.from.saturating_sub(EARLY)..fault.to + seconds(after)).contains(&at);
+    let is_during =
+        |fault: &Fault, after| (fault.from.saturating_sub(FAULT_LEAD_TIME)..fault.to + seconds(after)).contains(&at);
     let is_disturbed =
         faults.iter().any(|fault| fault.kind.action.disturbs_pod_failover() && is_during(fault, plan::AFTER_END));
     let is_unprotected = |fault: &Fault| {
@@ -130,11 +134,12 @@ pub(crate) fn may_get_dead_pod(faults: &[Fault], service: usize, at: Duration) -
             return is_during(fault, plan::AFTER_END);
         }
         // Without the API server, a node starts no pod, and it is avoided only for a while.
-        let is_without_api =
-            |cut: &Fault| cut.kind.action.cuts_api() && cut.from < fault.to + EARLY && is_during(cut, plan::KUBE_PROXY);
+        let is_without_api = |cut: &Fault| {
+            cut.kind.action.cuts_api() && cut.from < fault.to + FAULT_LEAD_TIME && is_during(cut, plan::KUBE_PROXY)
+        };
         let avoided_for = if is_covered_boot(faults, fault) { seconds(plan::AVOIDED) } else { Duration::ZERO };
         let may_lack_pods = is_during(fault, plan::AFTER_END) || faults.iter().any(is_without_api);
-        may_lack_pods && at + EARLY >= fault.to + avoided_for
+        may_lack_pods && at + FAULT_LEAD_TIME >= fault.to + avoided_for
     };
     may_be_cluster(faults, service) && faults.iter().any(|fault| fault.kind.action.cuts_pods() && is_unprotected(fault))
 }
@@ -168,7 +173,7 @@ fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowa
     let mut all = Vec::new();
     for (index, fault) in faults.iter().enumerate() {
         let mut allow = |from: Duration, to, cause, is_unseen| {
-            all.push(Allowance { time: from.saturating_sub(EARLY)..to, fault: index, cause, is_unseen });
+            all.push(Allowance { time: from.saturating_sub(FAULT_LEAD_TIME)..to, fault: index, cause, is_unseen });
         };
         let mut limit = fault.kind.limits[service];
         if any(&|action| action == Action::SwapPolicies) {
@@ -176,7 +181,7 @@ fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowa
             limit = limit.max(fault.kind.limits[service ^ 1]);
         }
         if fault.kind.action.cuts_api() {
-            let cut = fault.from.saturating_sub(EARLY)..fault.to;
+            let cut = fault.from.saturating_sub(FAULT_LEAD_TIME)..fault.to;
             let is_missed = |other: &Fault| {
                 other.kind.action.changes_objects() && (cut.contains(&other.from) || cut.contains(&other.to))
             };

@@ -268,7 +268,7 @@ async fn nodes_of<'a>(ns: &TestNamespace<'a>, fault: &Fault) -> Result<Vec<&'a N
 /// Records the conditions once a second.
 async fn watch(ns: &TestNamespace<'_>, begun: Instant, seen: &RefCell<[Seen; 4]>) -> Result<std::convert::Infallible> {
     /// A leader renews its Lease every 2 s. If it has done so in this time, it can write.
-    const RENEWED: Duration = Duration::from_secs(8);
+    const RENEWED_WITHIN: Duration = Duration::from_secs(8);
     let leases = Api::<Lease>::namespaced(ns.cluster().site.client(), NAMESPACE);
     let (mut version, mut renewed, mut forgotten) = (None, begun, begun);
     loop {
@@ -281,7 +281,7 @@ async fn watch(ns: &TestNamespace<'_>, begun: Instant, seen: &RefCell<[Seen; 4]>
             (leases.get(release::LEADER).await, join_all(SERVICES.map(|name| site::announced(ns, name))).await)
         };
         let mut conditions = Vec::new();
-        if let Ok((Ok(lease), found)) = timeout(RENEWED, read).await {
+        if let Ok((Ok(lease), found)) = timeout(RENEWED_WITHIN, read).await {
             if version != lease.metadata.resource_version {
                 (version, renewed) = (lease.metadata.resource_version, Instant::now());
             }
@@ -289,7 +289,7 @@ async fn watch(ns: &TestNamespace<'_>, begun: Instant, seen: &RefCell<[Seen; 4]>
         }
         let mut conditions = conditions.into_iter();
         for seen in &mut *seen.borrow_mut() {
-            let condition = conditions.next().and_then(Result::ok).filter(|_| renewed.elapsed() < RENEWED);
+            let condition = conditions.next().and_then(Result::ok).filter(|_| renewed.elapsed() < RENEWED_WITHIN);
             seen.shown.push(Shown { at: begun.elapsed(), condition });
         }
     }

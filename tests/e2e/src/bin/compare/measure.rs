@@ -24,11 +24,11 @@ const ON_OTHER_NODES: &str = "other-nodes";
 const ROLLED_OUT: &str = "rolled-out";
 
 /// A request that takes longer counts as failed. Chosen: far above a round trip, and below the repetition of a SYN.
-const SLOW: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// A client that is late looks like an outage, so the run fails. Chosen: below the shortest outage of both products.
 const CLIENT_DELAY: Duration = Duration::from_millis(200);
 /// How long a new Service may stay without an answer before the run fails.
-const UNANSWERED: Duration = Duration::from_mins(1);
+const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
 /// The pause after new Services. Chosen: twice the time for which MetalLB repeats its announcements.
 const SETTLE: Duration = Duration::from_secs(10);
 
@@ -74,7 +74,8 @@ async fn new_services(cluster: &TestCluster, services: &mut Services<'_>) -> Res
 
 async fn time_to_arp_reply(cluster: &TestCluster, vip: Ipv4Addr) -> Result<Duration> {
     let (begun, asker) = (Instant::now(), cluster.site.netns(ASKER));
-    let replied = tokio::task::spawn_blocking(move || arp::first_reply(&asker, NIC, vip, UNANSWERED)).await??;
+    let replied =
+        tokio::task::spawn_blocking(move || arp::first_reply(&asker, NIC, vip, FIRST_ANSWER_TIMEOUT)).await??;
     Ok(replied - begun)
 }
 
@@ -186,8 +187,14 @@ impl Clients {
     fn start(cluster: &TestCluster, name: &str, vip: Ipv4Addr) -> Result<Self> {
         let (host, target) = (cluster.site.netns(CLIENT), (vip, PORT).into());
         Ok(Self {
-            tcp: Probe::start(&host, target, &cluster.record(&format!("{name}-tcp.log")), SLOW)?,
-            udp: Probe::start_udp(INTERVAL, &host, target, &cluster.record(&format!("{name}-udp.log")), SLOW)?,
+            tcp: Probe::start(&host, target, &cluster.record(&format!("{name}-tcp.log")), REQUEST_TIMEOUT)?,
+            udp: Probe::start_udp(
+                INTERVAL,
+                &host,
+                target,
+                &cluster.record(&format!("{name}-udp.log")),
+                REQUEST_TIMEOUT,
+            )?,
         })
     }
 

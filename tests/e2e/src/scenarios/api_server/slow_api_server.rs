@@ -22,10 +22,10 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-/// The API server is stopped for [`SILENT`], then runs for [`ANSWERS`], alternately. Chosen: most requests take 1 to
+/// The API server is stopped for [`STOPPED_FOR`], then runs for [`RUNNING_FOR`], alternately. Chosen: most requests take 1 to
 /// 2 s, half of the allowed time.
-const SILENT: Duration = Duration::from_millis(2000);
-const ANSWERS: Duration = Duration::from_millis(200);
+const STOPPED_FOR: Duration = Duration::from_millis(2000);
+const RUNNING_FOR: Duration = Duration::from_millis(200);
 /// The minimum number of such cycles. Chosen: longer than a leader may lead without a renewal.
 const CYCLES: u32 = 5;
 
@@ -35,7 +35,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let begun = Instant::now();
     let is_given = Cell::new(false);
     let given = async {
-        let after = load.given_after(begun + SILENT).await?;
+        let after = load.given_after(begun + STOPPED_FOR).await?;
         is_given.set(true);
         Ok(after)
     };
@@ -53,10 +53,10 @@ async fn slow_down(cluster: &TestCluster, is_given: &Cell<bool>) -> Result<()> {
     let mut cycles = 0;
     while cycles < CYCLES || !is_given.get() {
         cluster.site.api_server().freeze()?;
-        tokio::time::sleep(SILENT).await;
+        tokio::time::sleep(STOPPED_FOR).await;
         cluster.site.api_server().thaw()?;
-        // On a busy machine, the API server may get too little CPU time in ANSWERS to finish any request.
-        tokio::time::sleep(ANSWERS * (1 + cycles / CYCLES)).await;
+        // On a busy machine, the API server may get too little CPU time in RUNNING_FOR to finish any request.
+        tokio::time::sleep(RUNNING_FOR * (1 + cycles / CYCLES)).await;
         cycles += 1;
     }
     Ok(())

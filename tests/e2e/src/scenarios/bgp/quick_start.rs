@@ -36,7 +36,7 @@ const CONNECTIONS: usize = 100;
 const UNREACHABLE: &str = "192.168.0.239";
 /// How long ironlb must write nothing. `make soak` waits twelve times as long. Chosen: periodic writes mostly happen
 /// every second or every 30 s.
-const QUIET: Duration = Duration::from_secs(5);
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
 pub const SCENARIO: Scenario = Scenario {
     name: "bgp-quick-start",
@@ -243,7 +243,7 @@ async fn writes_nothing(ns: &TestNamespace<'_>) -> Result<()> {
     })
     .await?;
     all_kinds_are_ready(ns).await?;
-    let quiet = if cluster.scale.everything { 12 * QUIET } else { QUIET };
+    let quiet = if cluster.scale.everything { 12 * QUIET_PERIOD } else { QUIET_PERIOD };
     let mut before = versions(cluster).await?;
     // Earlier writes may still follow: a speaker writes at most every 2 s, and the controller a BgpPeer every 3 s.
     let begun = Instant::now();

@@ -21,14 +21,14 @@ pub const SCENARIO: Scenario = Scenario {
 const HELLOS: u16 = 1021;
 
 /// Longer than a silent speaker keeps its vips.
-const SILENT: Duration = Duration::from_secs(4);
+const SILENT_FOR: Duration = Duration::from_secs(4);
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let vip = ns.serve_web(1).await?;
     let old = owner::of(cluster, vip).await?;
     cluster.site.drop_udp(HELLOS)?;
-    tokio::time::sleep(SILENT).await;
+    tokio::time::sleep(SILENT_FOR).await;
     owner::stays_with(cluster, vip, old).await?;
     let nodes: Vec<&str> = cluster.site.nodes().iter().map(Node::name).collect();
     owner::wait_for_condition(cluster, "MissingHellos", &nodes).await?;

@@ -25,7 +25,7 @@ pub const SCENARIO: Scenario = Scenario {
 
 /// How long no load balancer may write. Chosen: the other one checks sixty times in this time, and a
 /// controller that always restores its address would write each time.
-const QUIET: Duration = Duration::from_secs(3);
+const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
 /// ironlb's name in `managedFields`.
 const OURS: &str = "ironlb-controller";
@@ -75,7 +75,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         for name in names {
             counts.push(history.states(name, 0).await?.len());
         }
-        tokio::time::sleep(QUIET).await;
+        tokio::time::sleep(QUIET_PERIOD).await;
         ensure!(other.writes() == writes, "the other wrote {} times more", other.writes() - writes);
         for (name, before) in names.iter().zip(counts) {
             let later = history.states(name, before).await?.len();
