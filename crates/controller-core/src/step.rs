@@ -125,7 +125,7 @@ impl DueWrites<'_> {
             // The urgency if the addresses change. If a full round has no room even for that, skip the comparison.
             let at_best = Urgency { keeps_addresses: false, created: service.created, id: &service.id };
             let has_no_room = has_more && due.last_key_value().is_some_and(|(least_urgent, _)| *least_urgent < at_best);
-            if entry.verdict.in_flight || has_no_room {
+            if entry.verdict.is_postponed || has_no_room {
                 self.keep_failure(&ObjectRef::Service(service.id.clone()));
                 continue;
             }
@@ -396,7 +396,7 @@ fn is_record_needed(projection: &EipProjection<'_>, plan: &Plan) -> bool {
 
     for (address, holders) in &status.used {
         for verdict in holders.iter().filter_map(|id| plan.verdict(id)) {
-            if verdict.vips.iter().any(|vip| vip.address == *address && (vip.is_new || verdict.in_flight)) {
+            if verdict.vips.iter().any(|vip| vip.address == *address && (vip.is_new || verdict.is_postponed)) {
                 return true;
             }
         }

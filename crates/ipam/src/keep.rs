@@ -103,7 +103,7 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
     let verdict = Verdict::new(check_ours(service, &view.snapshot.settings));
     let mut draft = Draft { service, verdict, needs: ShortVec::new(), displaced: Vec::new() };
     if let Some(addresses) = view.overlay.written.get(&service.id) {
-        draft.verdict.in_flight = true;
+        draft.verdict.is_postponed = true;
         for address in addresses {
             draft.hold(*address, view);
         }

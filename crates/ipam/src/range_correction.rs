@@ -170,7 +170,7 @@ fn move_together(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict
     }
 
     // The write in flight may be the decision to stay, so the other holders wait for it.
-    if holders.iter().any(|holder| services[holder.index].verdict.in_flight) {
+    if holders.iter().any(|holder| services[holder.index].verdict.is_postponed) {
         postpone(&holders, services);
         return true;
     }
@@ -198,7 +198,7 @@ fn move_together(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict
 /// Any write would record that these Services stay.
 fn postpone(holders: &[Holder<'_>], services: &mut [ServiceVerdict]) {
     for holder in holders {
-        services[holder.index].verdict.in_flight = true;
+        services[holder.index].verdict.is_postponed = true;
     }
 }
 

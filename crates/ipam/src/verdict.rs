@@ -50,7 +50,7 @@ pub(crate) enum VerdictKind {
 /// and crate `diagnose` into conditions.
 ///
 /// `vips` is the whole desired state, not a difference. It can have entries together with `unmet`, because a Service
-/// keeps its address if a new request is refused. While `in_flight` is true, the controller does not write the Service.
+/// keeps its address if a new request is refused. While `is_postponed` is true, the controller does not write the Service.
 ///
 /// If `ours` is an error, an empty `vips` does not mean that the Service loses its addresses: see `no_longer_ours`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +75,7 @@ pub struct Verdict {
     pub no_longer_ours: bool,
     /// True if the snapshot does not show the last write on this Service yet, or on one that must move together
     /// with it, or if its move out of a corrected range waits. Nothing is decided until then.
-    pub in_flight: bool,
+    pub is_postponed: bool,
 }
 
 impl Verdict {
@@ -90,7 +90,7 @@ impl Verdict {
             notes: Vec::new(),
             advice: None,
             no_longer_ours: false,
-            in_flight: false,
+            is_postponed: false,
         }
     }
 

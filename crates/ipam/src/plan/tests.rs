@@ -121,7 +121,7 @@ fn address_in_flight_is_taken_and_its_service_waits() {
     let written = [(ServiceId::new("n", "s"), ips(&["10.0.0.1"]))].into();
     let plan = plan(&snapshot, &Overlay { written, ..Overlay::default() });
     assert_eq!(vips(&plan, "n/s"), ips(&["10.0.0.1"]));
-    assert!(plan.services[0].verdict.in_flight);
+    assert!(plan.services[0].verdict.is_postponed);
     assert_eq!(vips(&plan, "n/t"), ips(&["10.0.0.2"]));
 }
 
