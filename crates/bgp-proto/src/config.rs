@@ -154,6 +154,17 @@ pub enum BfdUse {
 }
 
 /// This node's addresses. They replace [`ironlb_model::NextHop::Own`].
+///
+/// These steps choose the next hop, in this order:
+///
+/// | file | step |
+/// |---|---|
+/// | `speaker/src/bgp/config.rs` | Sets an InternalIP where the connection has no suitable address. |
+/// | `bgp/src/connection_path.rs` | Fills the other fields from the connection, or else from its interface. |
+/// | `bgp/src/session.rs` | Omits the interface's IPv4 address if an unnumbered peer accepts IPv6 next hops. |
+/// | `bgp-proto/src/export.rs` | Chooses one of the fields for each route. |
+///
+/// An export policy runs before these steps, so `announce/src/bgp/routes.rs` predicts their result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct OwnAddresses {
     /// The next hop of IPv4 routes.

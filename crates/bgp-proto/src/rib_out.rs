@@ -383,8 +383,9 @@ impl RibOut {
 
     fn next_withdrawal(&mut self, limit: u16) -> Option<(Vec<u8>, Sent)> {
         let session = self.session.as_ref()?;
-        let are_replacements_sent = self.withdraw.is_empty() && self.announce.is_empty();
-        let from = if are_replacements_sent { &mut self.replaced } else { &mut self.withdraw };
+        // Replaced paths come last, because their prefixes must get the new paths first.
+        let are_only_replaced_left = self.withdraw.is_empty() && self.announce.is_empty();
+        let from = if are_only_replaced_left { &mut self.replaced } else { &mut self.withdraw };
 
         let family = from.first()?.family();
         let add_path = session.has_add_path(family);

@@ -138,6 +138,7 @@ fn is_usable(message: &AddressMessage) -> bool {
     !flags.intersects(unfit) || flags.contains(AddressHeaderFlags::Optimistic)
 }
 
+/// The next hops that the connection offers. [`OwnAddresses`] lists the steps before and after this one.
 fn own_addresses(local: IpAddr, egress: &Egress) -> OwnAddresses {
     // The first address of each kind on the interface.
     let mut own = OwnAddresses::default();

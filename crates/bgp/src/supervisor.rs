@@ -144,9 +144,11 @@ fn reason_to_end(before: &Session, after: Option<&Session>, status: Option<&Sess
     }
 
     // Routers take the end of BFD for a failure, unless a graceful restart has begun: see `Leave::ForRestart`.
-    let status = status?;
-    let can_restart = status.negotiated.as_ref()?.graceful_restart.is_some();
-    let ends_bfd = status.bfd.as_ref()?.state == ironlb_bfd_proto::State::Up && !has_same_bfd_session(before, after);
+    let negotiated = status.and_then(|status| status.negotiated.as_ref());
+    let can_restart = negotiated.is_some_and(|negotiated| negotiated.graceful_restart.is_some());
+    let bfd = status.and_then(|status| status.bfd.as_ref());
+    let is_bfd_up = bfd.is_some_and(|bfd| bfd.state == ironlb_bfd_proto::State::Up);
+    let ends_bfd = is_bfd_up && !has_same_bfd_session(before, after);
     (ends_bfd && can_restart && before.config.keeps_routes(&after.config)).then_some(Stop::Quiet)
 }
 

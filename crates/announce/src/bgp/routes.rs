@@ -202,7 +202,7 @@ impl<'a> Export<'a> {
     }
 
     /// The address of this node that the peer receives as next hop: the address of the connection, if it has the family
-    /// of the route.
+    /// of the route. This predicts the choice of the session, which `OwnAddresses` in crate `bgp-proto` describes.
     fn own_address(&self, family: IpFamily) -> IpAddr {
         let local = self.addresses.local;
         if IpFamily::of(local) == family { local } else { address(self.node, family).unwrap_or(local) }

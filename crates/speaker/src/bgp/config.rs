@@ -141,7 +141,7 @@ pub(super) fn established(status: &SessionStatus) -> Option<Established> {
 }
 
 /// The next hop for the family that the connection does not have. The driver finds the next hop for the other family
-/// itself.
+/// itself. [`OwnAddresses`] lists all steps.
 ///
 /// On an unnumbered link, IPv4 routes also have the link-local address as next hop, unless the peer does not accept
 /// that.
