@@ -49,6 +49,8 @@ pub(crate) struct Need {
     /// The address that the Service held before its status was lost. It comes before any other address.
     pub(crate) remembered: Option<IpAddr>,
     pub(crate) replaces: Vec<IpAddr>,
+    /// The first answer of a pass. A refusal stays here even if the Service then gets its remembered address, because
+    /// the user must still learn that the request was refused.
     pub(crate) outcome: Option<Result<(), RefusalCause>>,
 }
 

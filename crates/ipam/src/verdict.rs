@@ -66,7 +66,8 @@ pub struct Verdict {
     pub outdated: Vec<IpAddr>,
     /// Why the Service does not get what it requests, the most important reason first.
     pub unmet: Vec<RefusalCause>,
-    /// Notes on a Service that has what it requests.
+    /// Notes on a Service that has what it requests. Their order decides [`Verdict::reason`], which speakers and later
+    /// plans read. So `keep.rs` puts the notes that they need first, and `external_ips.rs` adds its notes last.
     pub notes: Vec<RefusalCause>,
     /// How to replace the addresses that are outside their Eip, excluded, or in conflict, with a kubectl command.
     pub advice: Option<String>,
@@ -121,10 +122,14 @@ impl Verdict {
     /// gives way after a race of two leaders.
     #[must_use]
     pub fn reason(&self) -> Reason {
-        let notes = self.notes.iter().filter(|note| !matches!(note, RefusalCause::SecondFamilyMissing { .. }));
-        let note = notes.min_by_key(|note| matches!(note, RefusalCause::NoLongerSelected { .. }));
         // The commands learn only from the reason that a wait is not over.
-        let unmet = self.unmet.iter().min_by_key(|cause| cause.reason() != Reason::WaitingForEip);
+        let wait = self.unmet.iter().find(|cause| cause.reason() == Reason::WaitingForEip);
+        let unmet = wait.or(self.unmet.first());
+
+        let notes = || self.notes.iter().filter(|note| !matches!(note, RefusalCause::SecondFamilyMissing { .. }));
+        let is_last_resort = |note: &RefusalCause| matches!(note, RefusalCause::NoLongerSelected { .. });
+        let note = notes().find(|note| !is_last_resort(note)).or_else(|| notes().next());
+
         match unmet.or(note) {
             Some(cause) => cause.reason(),
             None if self.vips.iter().any(|vip| vip.shared_with.is_some()) => Reason::Shared,

@@ -327,6 +327,8 @@ impl Service {
     }
 
     /// True if ironlb or OpenELB allocated this address to the Service. Other controllers can write the status, too.
+    ///
+    /// This trusts the record, which a tenant can edit. To grant a permission, use [`Self::has_address_from_ironlb`].
     #[must_use]
     pub fn was_allocated(&self, address: IpAddr) -> bool {
         match self.record.addresses.as_slice() {
@@ -344,6 +346,8 @@ impl Service {
     }
 
     /// True if the conditions show that the Service had an address from ironlb at the last write.
+    ///
+    /// This does not say which address, or that the status still shows one.
     #[must_use]
     pub fn was_served(&self) -> bool {
         // A Service that requires two families and has one is not "assigned".

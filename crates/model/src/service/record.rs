@@ -21,6 +21,12 @@ pub struct Record {
     pub overridden: Vec<String>,
     /// The addresses that the Service got and that no node has announced yet, the oldest first. Also those that the
     /// Service has lost, because another host uses them.
+    ///
+    /// Such an address has no clients yet, so it may yield to another host. Four crates have a part in this:
+    /// - `ipam` adds each new address (`Verdict::record`), and replaces one in conflict (`is_used_by_other_host`).
+    /// - `announce` treats the address as new, so that speakers probe it first (`Vip::is_new`).
+    /// - `diagnose` removes the address when a node announces it (`without_announced`).
+    /// - `translate` restores the list if the annotation is lost during a conflict (`is_withheld_for_conflict`).
     pub unannounced: Vec<IpAddr>,
     /// The addresses that another load balancer gave the Service. Its controller may clear the status while it is
     /// removed.
