@@ -385,7 +385,8 @@ impl<'a> Announcers<'a> {
         if is_misplaced && self.causes.is_local(vip) { Reason::NoLocalEndpoint } else { reason }
     }
 
-    /// Why no node announces the vip in this protocol.
+    /// Why no node announces the vip in this protocol. The first of these sources that has an answer is used: an owner
+    /// without the API server, the BGP sessions, the objects of all nodes, the most frequent report.
     fn why_unannounced(&self, vip: &Vip, protocol: Protocol) -> VipFinding<'a> {
         // `PortConflict` names other Services that hold the vip. The owner of this Service must not read their names.
         let mut reports: Vec<Withholding<'a>> =
@@ -405,17 +406,26 @@ impl<'a> Announcers<'a> {
             reports.retain(|one| !one.lacks_session());
         }
 
-        // The objects of all nodes can say more than one speaker. But without any report, a node with a cut list may
-        // announce the vip.
         let reported = most_frequent(&reports);
-        let is_certain = !self.current.is_empty() && (reported.is_some() || !self.is_truncated);
-        if is_certain && let Some((reason, cause)) = self.causes.find_cause(vip, protocol, reported) {
-            return found(ConditionStatus::False, reason, format!("no node announces the address ({cause})"));
+        if let Some(finding) = self.finding_from_objects(vip, protocol, reported) {
+            return finding;
         }
         match reported {
             Some(name) => self.finding_from_reports(vip, name, &reports),
             None => self.finding_without_report(vip.address),
         }
+    }
+
+    /// The cause that the objects of all nodes show, which can say more than one speaker. It needs no
+    /// [`Self::reason_for_tenant`], because it does not depend on where the pods run.
+    fn finding_from_objects(&self, vip: &Vip, protocol: Protocol, reported: Option<&str>) -> Option<VipFinding<'a>> {
+        // Without any report, a node with a cut list may announce the vip.
+        let is_certain = !self.current.is_empty() && (reported.is_some() || !self.is_truncated);
+        if !is_certain {
+            return None;
+        }
+        let (reason, cause) = self.causes.find_cause(vip, protocol, reported)?;
+        Some(found(ConditionStatus::False, reason, format!("no node announces the address ({cause})")))
     }
 
     /// The finding for a `Local` Service whose endpoints are all on nodes without a BGP session.

@@ -42,16 +42,21 @@ fn check_pods(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) 
     }
 }
 
-/// True if a controller works, and each missing one is on a dead node, or may have run on a node that is shutting down.
-/// Kubernetes replaces such a pod.
+/// True if a controller works, and the loss of nodes explains each missing one. Kubernetes replaces such a pod.
 fn has_lost_controllers_with_nodes(snapshot: &Snapshot, ironlb: &Installation) -> bool {
-    let has_controller =
-        |node: &Node| ironlb.pods.values().any(|pod| !pod.is_speaker && pod.node.as_ref() == Some(&node.name));
-    let has_lost_one = |node: &Node| is_shutting_down(node) || (!snapshot.is_alive(node) && has_controller(node));
-    let nodes = snapshot.nodes.values().filter(|node| has_lost_one(node)).count();
-    ironlb.controller.as_ref().is_some_and(|Controller { wanted, ready, .. }| {
-        *ready > 0 && usize::try_from(wanted - ready).is_ok_and(|missing| (1..=nodes).contains(&missing))
-    })
+    let Some(Controller { wanted, ready, .. }) = &ironlb.controller else { return false };
+    let Ok(missing) = usize::try_from(wanted - ready) else { return false };
+    let lost = snapshot.nodes.values().filter(|node| may_have_lost_controller(snapshot, ironlb, node)).count();
+    *ready > 0 && (1..=lost).contains(&missing)
+}
+
+fn may_have_lost_controller(snapshot: &Snapshot, ironlb: &Installation, node: &Node) -> bool {
+    // The pod of a node that is shutting down may be gone already.
+    if is_shutting_down(node) {
+        return true;
+    }
+    let mut controllers = ironlb.pods.values().filter(|pod| !pod.is_speaker);
+    !snapshot.is_alive(node) && controllers.any(|pod| pod.node.as_ref() == Some(&node.name))
 }
 
 /// Adds the mistakes in all objects, except in Services that ironlb does not serve.

@@ -152,6 +152,15 @@ impl Failure<'_> {
     }
 
     /// What to check if no port of the address works, the likeliest cause first.
+    ///
+    /// | the node ports | the advice, in order |
+    /// |---|---|
+    /// | work on the announcing nodes | [`Self::list_path_causes`] |
+    /// | answer otherwise | kube-proxy, [`Self::list_path_causes`] |
+    /// | were not tried | the addresses that were compared, [`Self::list_path_causes`] |
+    /// | are silent, or do not exist | [`Self::cause_on_path`], the nodes' firewall, NetworkPolicies |
+    ///
+    /// In each row, [`FILTERS`] is added if [`Self::cause_on_path`] finds nothing.
     fn list_likely_causes(&self) -> String {
         if self.announcers_work() {
             return format!(
