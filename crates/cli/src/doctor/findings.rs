@@ -89,8 +89,15 @@ impl Test {
 /// The objects for each message.
 type Cases = BTreeMap<String, Vec<String>>;
 
-/// The severity, the reason, the fix, and the name of the reason.
-type Kind = (Severity, Reason, String, String);
+/// What the findings under one heading have in common. Kinds sort in the order of these fields.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Kind {
+    pub(super) severity: Severity,
+    reason: Reason,
+    fix: String,
+    /// The name of the reason, as it was reported.
+    pub(super) name: String,
+}
 
 /// The results of all checks.
 #[derive(Debug, Default)]
@@ -109,7 +116,7 @@ impl Findings {
     pub(super) fn with_test(found: Vec<ObjectFinding>, test: Test) -> Self {
         let mut all: BTreeMap<Kind, Cases> = BTreeMap::new();
         for ObjectFinding { reason, name, object, message, severity, fix, .. } in found {
-            all.entry((severity, reason, fix, name)).or_default().entry(message).or_default().push(object);
+            all.entry(Kind { severity, reason, fix, name }).or_default().entry(message).or_default().push(object);
         }
         Self { all, test }
     }
@@ -117,27 +124,27 @@ impl Findings {
     /// The findings in the order of `all`, except that each one follows its possible causes.
     fn causes_first(&self) -> Vec<(&Kind, &Cases)> {
         let mut reasons = Vec::new();
-        for (_, reason, ..) in self.all.keys() {
-            self.push_after_causes(*reason, &mut reasons);
+        for kind in self.all.keys() {
+            self.push_after_causes(kind.reason, &mut reasons);
         }
 
         let mut ordered: Vec<_> = self.all.iter().collect();
         // A finding with a fix of its own has more facts than one with the general fix of its reason.
-        ordered.sort_by_key(|((severity, reason, fix, _), _)| {
+        ordered.sort_by_key(|(Kind { severity, reason, fix, .. }, _)| {
             (reasons.iter().position(|one| one == reason), *severity, fix == reason.fix())
         });
         ordered
     }
 
     fn push_after_causes(&self, reason: Reason, reasons: &mut Vec<Reason>) {
-        for (_, cause, ..) in self.all.keys().filter(|(_, found, ..)| reason.causes().contains(found)) {
-            self.push_after_causes(*cause, reasons);
+        for cause in self.all.keys().filter(|kind| reason.causes().contains(&kind.reason)) {
+            self.push_after_causes(cause.reason, reasons);
         }
         reasons.push(reason);
     }
 
     fn count(&self, wanted: Severity) -> usize {
-        self.all.keys().filter(|(severity, ..)| *severity == wanted).count()
+        self.all.keys().filter(|kind| kind.severity == wanted).count()
     }
 
     fn has_only_info(&self) -> bool {
@@ -159,8 +166,8 @@ impl Findings {
 
     /// The names of the findings that are more severe than warnings.
     pub(crate) fn problems(&self) -> Vec<&str> {
-        let severe = self.all.keys().filter(|(severity, ..)| *severity < Severity::Warning);
-        let mut names: Vec<&str> = severe.map(|(.., name)| name.as_str()).collect();
+        let severe = self.all.keys().filter(|kind| kind.severity < Severity::Warning);
+        let mut names: Vec<&str> = severe.map(|kind| kind.name.as_str()).collect();
         names.dedup();
         names
     }
@@ -189,7 +196,7 @@ impl Findings {
 
     /// Adds the findings down to this severity, and the result.
     pub(crate) fn show(&self, screen: &mut Screen, lowest: Severity) {
-        for ((severity, reason, fix, name), cases) in self.causes_first() {
+        for (Kind { severity, reason, fix, name }, cases) in self.causes_first() {
             if *severity > lowest {
                 continue;
             }
@@ -236,7 +243,7 @@ impl Findings {
 
     /// Fields may be added and never change their meaning.
     pub(crate) fn json(&self) -> Value {
-        let findings = self.causes_first().into_iter().map(|((severity, reason, fix, name), cases)| {
+        let findings = self.causes_first().into_iter().map(|(Kind { severity, reason, fix, name }, cases)| {
             let cases = cases.iter().map(|(message, objects)| json!({"objects": objects, "message": message}));
             json!({
                 "severity": severity.name(),

@@ -136,7 +136,7 @@ fn facts(patch: &Value) -> ClusterFacts {
 /// The severity and the name of each finding.
 fn names(facts: &ClusterFacts) -> String {
     let names: Vec<String> =
-        examine(facts).all.keys().map(|(severity, .., name)| format!("{severity:?} {name}")).collect();
+        examine(facts).all.keys().map(|kind| format!("{:?} {}", kind.severity, kind.name)).collect();
     names.join(", ")
 }
 

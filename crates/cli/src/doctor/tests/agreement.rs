@@ -104,7 +104,7 @@ fn views_agree(
                 format!("{shown:?} is no error")
             })?;
             let mut cases =
-                doctor.all.iter().filter(|((.., name), _)| shown.reason == *name).flat_map(|(_, cases)| cases.values());
+                doctor.all.iter().filter(|(kind, _)| shown.reason == kind.name).flat_map(|(_, cases)| cases.values());
             let is_found = cases.any(|objects| objects.contains(&object.to_string()));
             check(is_found == (severity != Severity::Info), || format!("doctor {id}: {shown:?}"))?;
         }
