@@ -94,12 +94,19 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
 
 /// True if ironlb has not taken over yet.
 fn is_before_migration(speakers: &[Value], facts: &ClusterFacts) -> bool {
+    let is_installed = facts.running.controller.is_some();
+    if !is_installed {
+        return true;
+    }
+    let has_served_a_service = facts.snapshot.services.values().any(|service| service.is_assigned());
+    if !has_served_a_service {
+        return !speakers.is_empty();
+    }
+
+    // MetalLB may still run beside ironlb. But a tenant can create a DaemonSet that looks like MetalLB's.
     let trusted = facts.running.trusted();
-    // A tenant can create a DaemonSet that looks like MetalLB's.
     let is_trusted = |namespace: &Value| *namespace == trusted.own || trusted.others.iter().any(|one| namespace == one);
-    let has_taken_over = facts.snapshot.services.values().any(|service| service.is_assigned());
-    facts.running.controller.is_none()
-        || speakers.iter().any(|one| !has_taken_over || is_trusted(&one["metadata"]["namespace"]))
+    speakers.iter().any(|one| is_trusted(&one["metadata"]["namespace"]))
 }
 
 fn convert_files(args: &Args) -> anyhow::Result<Converted> {

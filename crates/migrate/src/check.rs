@@ -64,8 +64,8 @@ impl Record {
         format!("{HEADER}# The addresses of the Services before the migration, for --check.\n{}", lines.concat())
     }
 
-    /// The record of today's Services of MetalLB. An older entry stays if MetalLB has cleared the status, or if ironlb
-    /// has written it.
+    /// The record of the Services in `snapshot` that have MetalLB's `class`. A Service keeps its entry from `self` if
+    /// MetalLB has cleared its status, or if ironlb has written the status.
     pub fn renewed(&self, snapshot: &Snapshot, class: Option<&str>) -> Self {
         let mut entries = BTreeMap::new();
         for service in snapshot.services.values() {

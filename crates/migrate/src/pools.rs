@@ -522,11 +522,12 @@ fn entry(advertisement: &Bgp<'_>) -> Value {
 /// An entry of an Eip selects no nodes. Reports what the nodes of this advertisement get from the other advertisements.
 fn report_routes_of_other_nodes(pool: &Pool<'_>, advertisement: &Bgp<'_>) {
     let start = format!("all nodes of Eip {} have the same advertisements", pool.name);
+    let of_these_nodes: Vec<_> = pool.bgp.iter().filter(|one| includes(&one.nodes, &advertisement.nodes)).collect();
     for other in &pool.bgp {
         let name = other.spec.object.name();
-        let mut own: Vec<_> = pool.bgp.iter().filter(|one| includes(&one.nodes, &advertisement.nodes)).collect();
-        own.retain(|one| one.lengths == other.lengths);
-        if !reach_peers_of(&own, other) {
+        let with_same_routes: Vec<_> =
+            of_these_nodes.iter().copied().filter(|one| one.lengths == other.lengths).collect();
+        if !reach_peers_of(&with_same_routes, other) {
             advertisement.spec.get("peers").report_widening(&format!(
                 "{start}, so these nodes also send the routes of {name} to its peers: limit the nodes in those \
                  BgpPeers, or split the pool"
@@ -534,14 +535,20 @@ fn report_routes_of_other_nodes(pool: &Pool<'_>, advertisement: &Bgp<'_>) {
             continue;
         }
 
-        own.retain(|one| one.communities.is_superset(&other.communities));
-        own.retain(|one| other.local_pref.is_none() || one.local_pref == other.local_pref);
-        if !reach_peers_of(&own, other) {
+        let with_same_attributes: Vec<_> =
+            with_same_routes.into_iter().filter(|one| has_attributes_of(one, other)).collect();
+        if !reach_peers_of(&with_same_attributes, other) {
             advertisement.spec.get("nodeSelectors").report_loss(&format!(
                 "{start}, so the routes of these nodes also get the communities of {name}, and may get its localPref"
             ));
         }
     }
+}
+
+/// True if `other` adds no community and no local preference to the routes of `one`.
+fn has_attributes_of(one: &Bgp<'_>, other: &Bgp<'_>) -> bool {
+    one.communities.is_superset(&other.communities)
+        && (other.local_pref.is_none() || one.local_pref == other.local_pref)
 }
 
 /// True if these advertisements together have all peers of the other one.

@@ -378,6 +378,7 @@ fn peers_keep_the_defaults_of_their_mode() {
     const BOTH: &str = "afiSafis: [{config: {family: {afi: AFI_IP, safi: SAFI_UNICAST}}}, {config: {family: {afi: AFI_IP6, safi: SAFI_UNICAST}}}]";
     const HOLD: &str = "timers: {config: {holdTime: '180'}}";
     type Texts = &'static [&'static str];
+    // MetalLB's mode and version, the fields of its BGPPeer, the expected fields of the BgpPeer, the expected losses.
     let table: &[(&str, &str, &str, Texts, Texts)] = &[
         ("native", "0.15.2", "peerPort: 179, holdTime: 0s", &["ebgpMultihop: {enabled: true}"], &[]),
         ("frr", "0.15.2", "", &[HOLD], &[]),
