@@ -134,32 +134,41 @@ impl<'j> Judgment<'j> {
 
     /// Applies a rule only if a node passes it, because a poor owner is better than none.
     fn prefer(&mut self, rule: Rule, passing: &NodeSet) {
-        let mut remaining = self.nodes.clone();
-        remaining.intersect(passing);
+        let preferred = self.preferred_nodes(passing);
+        if preferred.is_empty() {
+            self.is_kept_despite_drain |= rule == Rule::Drain;
+            return;
+        }
+
+        self.rank_own_node_after(&preferred);
+        self.nodes = preferred;
+        self.owner = self.owner.filter(|owner| passing.contains(*owner));
+    }
+
+    /// The nodes that would remain after a rule that only `passing` pass.
+    fn preferred_nodes(&self, passing: &NodeSet) -> NodeSet {
+        let mut preferred = self.nodes.clone();
+        preferred.intersect(passing);
         // Routers and hosts look for the vip on the LAN of its owner. So only nodes on the same LAN can replace an
         // owner.
         if let Some(owner) = self.owner
             && self.nodes.contains(owner)
             && !passing.contains(owner)
         {
-            remaining.intersect(&self.on_lan_of(owner));
+            preferred.intersect(&self.on_lan_of(owner));
         }
-        if remaining.is_empty() {
-            self.is_kept_despite_drain |= rule == Rule::Drain;
-            return;
-        }
+        preferred
+    }
 
-        // If the rule excludes this node, it ranks after all remaining nodes, in the order of the names.
+    /// If this node is about to be excluded, it ranks after all preferred nodes, in the order of the names.
+    fn rank_own_node_after(&mut self, preferred: &NodeSet) {
         if let Some(own) = self.candidates.own
             && self.nodes.contains(own)
-            && !remaining.contains(own)
+            && !preferred.contains(own)
         {
             let earlier_names = self.nodes.iter().take_while(|n| *n < own).count();
-            self.last_rank = Some(remaining.len() + earlier_names);
+            self.last_rank = Some(preferred.len() + earlier_names);
         }
-
-        self.nodes = remaining;
-        self.owner = self.owner.filter(|owner| passing.contains(*owner));
     }
 
     /// Ranks this node after all others, if it could own the vip by the `wider` judgment.

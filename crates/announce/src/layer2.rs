@@ -277,19 +277,21 @@ fn last_resort_candidacy(vip: &Vip<'_>, rank: Option<usize>, view: &LocalView) -
 /// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the
 /// vip.
 fn candidacy(vip: &VipCandidates, elected: usize, view: &LocalView, candidates: &Candidates<'_>) -> Option<Candidacy> {
-    let owner = view.owners.get(&vip.vip);
+    let claimant = view.owners.get(&vip.vip);
+    // A claimant that may no longer announce the vip must hand it over, so the other nodes stay candidates.
+    let may_claimant_keep_vip = vip.owner.is_some();
     let rank = if candidates.own == Some(elected) {
         0
-    } else if owner == Some(&view.node) {
+    } else if claimant == Some(&view.node) {
         return Some(Candidacy::HandsOver);
-    } else if vip.owner.is_some() {
+    } else if may_claimant_keep_vip {
         return None;
     } else {
         let own = candidates.own.filter(|own| vip.nodes.contains(*own))?;
         rank(vip, own, elected, candidates)
     };
 
-    let replaces = owner.is_some_and(|owner| health::may_replace(view, owner));
+    let replaces = claimant.is_some_and(|claimant| health::may_replace(view, claimant));
     Some(if replaces { Candidacy::Replaces { rank } } else { Candidacy::Candidate { rank } })
 }
 
