@@ -84,29 +84,37 @@ impl Tables {
         let mut before = std::mem::take(&mut self.deleted);
         let mut has_tried = false;
         for (family, rules) in rules {
-            let table = self.all.get(&(Feature::Pods, *family)).and_then(|table| table.as_ref().ok());
-            // Without the table, kube-proxy would choose a dead pod again.
-            let ports = table.and(rules.pod_failover.as_ref()).map(|failover| failover.ports.as_slice());
-            let all = DeadFlows::new(*family, ports.unwrap_or_default(), &rules.removed_pods);
-            let flows = table.map_or_else(|| Ok(all.clone()), |table| all.without_replying_pods(table));
-            let Some(flows) = log_failure(flows) else {
-                self.is_deletion_pending = true;
-                continue;
-            };
+            let Some((flows, spares_a_pod)) = log_failure(self.find_dead_flows(*family, rules)) else { continue };
             // A pod that replies now may stop.
-            self.is_deletion_pending |= flows != all;
+            self.is_deletion_pending |= spares_a_pod;
 
             let deleted = before.remove(family).unwrap_or_else(|| DeadFlows::new(*family, &[], &[]));
-            let is_done = deleted.includes(&flows);
-            let must_try = !is_done && self.deletions_left > 0;
-            has_tried |= must_try;
-            if is_done || (must_try && delete(&flows)) {
+            if deleted.includes(&flows) {
                 self.deleted.insert(*family, flows);
-            } else {
-                self.is_deletion_pending = true;
+            } else if self.deletions_left > 0 {
+                has_tried = true;
+                if delete(&flows) {
+                    self.deleted.insert(*family, flows);
+                }
             }
         }
+
+        // Both families together count as one deletion.
         self.deletions_left -= u8::from(has_tried);
+        self.is_deletion_pending |= rules.keys().any(|family| !self.deleted.contains_key(family));
+    }
+
+    /// The flows to delete, and whether they leave out a pod because it still replies.
+    fn find_dead_flows(&self, family: IpFamily, rules: &Rules) -> io::Result<(DeadFlows, bool)> {
+        let Some(Ok(table)) = self.all.get(&(Feature::Pods, family)) else {
+            // Without the table, kube-proxy would choose a dead pod again. So only flows to removed pods are deleted.
+            return Ok((DeadFlows::new(family, &[], &rules.removed_pods), false));
+        };
+        let ports = rules.pod_failover.as_ref().map(|failover| failover.ports.as_slice());
+        let all = DeadFlows::new(family, ports.unwrap_or_default(), &rules.removed_pods);
+        let flows = all.without_replying_pods(table)?;
+        let spares_a_pod = flows != all;
+        Ok((flows, spares_a_pod))
     }
 
     pub(super) fn end_pod_failover(&mut self) {
@@ -151,30 +159,46 @@ impl Tables {
         }
     }
 
-    /// Forgets the tables that must be created again. Returns true if the caller must load the rules.
+    /// Runs the periodic checks. Returns true if the caller must load the rules.
     pub(super) fn check(&mut self) -> bool {
-        let is_retry_due = self.retry_at.is_some_and(|at| at <= clock::now());
-        if is_retry_due {
-            self.retry_at = None;
-            self.all.retain(|_, table| table.is_ok());
-        }
-
-        // The table for SYN retry has a copy of the timeouts, and kube-proxy sets them when it starts.
-        let sysctls = sysctls();
-        let have_sysctls_changed = sysctls != self.sysctls;
-        if have_sysctls_changed {
-            self.sysctls = sysctls;
-            self.all.retain(|(feature, _), _| *feature != Feature::Retry);
-        }
-
-        let was_blocked = self.is_blocked();
-        let is_dropped = self.probed.iter().any(|vip| self.probe_firewall(*vip));
-        self.dropped_probes = if is_dropped { self.dropped_probes.saturating_add(1) } else { 0 };
+        let is_retry_due = self.forget_refused_tables_if_due();
+        let have_sysctls_changed = self.reread_sysctls();
+        let has_firewall_changed = self.check_firewall();
 
         self.deletions_left = DELETIONS;
         let is_deletion_due = std::mem::take(&mut self.is_deletion_pending);
 
-        is_retry_due || is_deletion_due || have_sysctls_changed || was_blocked != self.is_blocked()
+        is_retry_due || have_sysctls_changed || has_firewall_changed || is_deletion_due
+    }
+
+    /// Returns true if the retry is due. The next load then creates these tables again.
+    fn forget_refused_tables_if_due(&mut self) -> bool {
+        let is_due = self.retry_at.is_some_and(|at| at <= clock::now());
+        if is_due {
+            self.retry_at = None;
+            self.all.retain(|_, table| table.is_ok());
+        }
+        is_due
+    }
+
+    /// Returns true if the sysctls have changed.
+    fn reread_sysctls(&mut self) -> bool {
+        let sysctls = sysctls();
+        let have_changed = sysctls != self.sysctls;
+        if have_changed {
+            self.sysctls = sysctls;
+            // The table for SYN retry has a copy of the timeouts, and kube-proxy sets them when it starts.
+            self.all.retain(|(feature, _), _| *feature != Feature::Retry);
+        }
+        have_changed
+    }
+
+    /// Returns true if a firewall has begun or ceased to block forwarded packets.
+    fn check_firewall(&mut self) -> bool {
+        let was_blocked = self.is_blocked();
+        let is_dropped = self.probed.iter().any(|vip| self.probe_firewall(*vip));
+        self.dropped_probes = if is_dropped { self.dropped_probes.saturating_add(1) } else { 0 };
+        was_blocked != self.is_blocked()
     }
 
     /// True if the probe for this vip is dropped.
