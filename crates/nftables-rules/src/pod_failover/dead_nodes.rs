@@ -143,7 +143,7 @@ impl DeadNodes {
         }
         for (node, suspect) in self.pinged.suspects() {
             if suspect.is_avoided_for(&one.service.id) == Some(true) {
-                pinged.push((node, suspect.silence.outage));
+                pinged.push((node, suspect));
             }
         }
 
@@ -152,12 +152,17 @@ impl DeadNodes {
         let is_left = |node: &&NodeName| !outages.avoided.contains_key(node) && pinged.iter().all(|(of, _)| of != node);
         let (uncovered, answering): (Vec<_>, Vec<_>) =
             one.usable_nodes().filter(is_left).partition(|node| self.pinged.is_uncovered(node));
-        let limit = ((answering.len() + uncovered.len() + pinged.len()) / 2).saturating_sub(uncovered.len());
-        if pinged.len() > limit {
-            pinged.retain(|(_, outage)| outage.is_some());
+        let half = (answering.len() + uncovered.len() + pinged.len()) / 2;
+        let is_at_most_half = |avoided: usize| avoided + uncovered.len() <= half;
+
+        if !is_at_most_half(pinged.len()) {
+            // Nodes that answer again are avoided only as a precaution, so they are used first.
+            pinged.retain(|(_, suspect)| suspect.is_dead());
         }
-        if pinged.len() <= limit {
-            pinged.into_iter().for_each(|(node, outage)| outages.add(node, outage, true));
+        if is_at_most_half(pinged.len()) {
+            for (node, suspect) in pinged {
+                outages.add(node, suspect.silence.outage, true);
+            }
         }
         outages
     }
