@@ -101,6 +101,8 @@ pack() {
     cp -r charts/ironlb "$work/chart"
     rm -r "$work/chart/ci"
     cp LICENSE "$work/chart/"
+    # These patterns depend on the wording of values.yaml and README.md, and sed ignores a pattern that does not match.
+    # Only the image is checked below.
     sed -i -e '/^# You must set image.repository/s/You must set image.repository. The other/The/' \
         -e "/^  # Required: ironlb has no public image/,/^  repository:/c\\  repository: $image" \
         -e "s|^    docsUrl: docs$|    docsUrl: $docs|" "$work/chart/values.yaml"

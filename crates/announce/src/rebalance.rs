@@ -39,8 +39,8 @@ pub enum Imbalance {
 /// Afterwards, the numbers of vips that these nodes own in this group differ by one at most. The sums over all groups
 /// may differ by more.
 ///
-/// A report lists only some vips of a node that owns very many. The others count for the largest group, but they do not
-/// move.
+/// A report lists only some vips of a node that owns very many. The group of an unlisted vip is not known, so the vip
+/// adds to its node's load in the largest group. It never moves.
 ///
 /// The snapshot needs the endpoints of all Services. `exclude_label` is the setting of the speakers.
 #[must_use]

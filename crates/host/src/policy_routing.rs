@@ -113,6 +113,7 @@ impl Netlink {
         ignore_errno(Errno::EEXIST, request.execute().await)
     }
 
+    /// Deletes the default route from the table of `rule`. A missing route is no error.
     pub async fn delete_route(&self, rule: MarkRule) -> io::Result<()> {
         ignore_errno(Errno::ESRCH, self.handle.route().del(rule.route()).execute().await)
     }

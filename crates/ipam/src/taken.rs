@@ -297,7 +297,7 @@ pub(crate) enum PoolPart {
 pub(crate) struct FreeCursor {
     /// The next address to look at. `None` at the end.
     next: BTreeMap<(PoolPart, IpFamily), Option<IpAddr>>,
-    /// The number of used and of all addresses in a full part.
+    /// The number of used and of all addresses, for each [`PoolPart`] that has no free address.
     used: BTreeMap<(PoolPart, IpFamily), (PoolSize, PoolSize)>,
 }
 
@@ -319,7 +319,7 @@ impl FreeCursor {
         *next
     }
 
-    /// The number of used and of all addresses of this family in a full part. They are counted once.
+    /// The number of used and of all addresses of this family in a part without a free address. They are counted once.
     pub(crate) fn count_used_cached(
         &mut self,
         part: PoolPart,

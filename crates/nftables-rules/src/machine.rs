@@ -69,7 +69,8 @@ pub struct RulesMachine {
     path_checks: PathChecks,
     ring_probes: NodeProbes,
     ring_nodes: BTreeSet<(InterfaceName, IpAddr)>,
-    /// The round of probes that waits for the frames, and for the load that they cause.
+    /// The round of probes that is due. It starts after the received frames are read, and after the rules are loaded if
+    /// these frames show that a node has returned.
     waiting_round: Option<Prober>,
     check_at: Timestamp,
     ring_probes_at: Timestamp,

@@ -39,7 +39,7 @@ const REMOVED_WITHIN: Duration = Duration::from_secs(2);
 /// New facts wait for at most this many timers. Chosen: the number of timers in the machine.
 const TIMERS_PER_TURN: usize = 8;
 
-/// The channels to the loop.
+/// The channels to the thread that runs the [`RulesMachine`].
 #[derive(Debug)]
 pub(crate) struct NodeRules {
     /// `None` while this speaker does not announce.

@@ -238,7 +238,7 @@ impl<'a> Inputs<'a> {
         // longest prefix wins regardless of preference, so this node must withdraw its route before its own pod ends.
         let do_all_routers_switch = served_by.iter().all(|others| others.overlap(successors).is_some());
         let limit = if do_all_routers_switch { LONGEST_WAIT } else { SHUTDOWN_WAIT };
-        // The short limit can begin to apply later, when the last ready pod leaves the rack.
+        // The limit can drop to `SHUTDOWN_WAIT` during the wait, when the last ready pod leaves the rack.
         let latest = self.now + limit;
         let end = self.memory.kept_for_pods.get(&vip.address).map_or(latest, |stored| latest.min(*stored));
         (end > self.now).then_some(end)

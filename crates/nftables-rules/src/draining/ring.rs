@@ -162,8 +162,8 @@ impl<'a> Rings<'a> {
         Some(Ring { others, includes_own })
     }
 
-    /// The wanted nodes that may have connections to the vip, by name. With BGP, the list ends when it is too long for
-    /// a ring.
+    /// The nodes that pass `is_wanted` and may have connections to the vip, sorted by name. With BGP, the list ends
+    /// when it is too long for a ring.
     fn with_connections<'m>(
         &self,
         vip: &Vip<'_>,

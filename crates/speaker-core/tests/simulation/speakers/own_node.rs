@@ -244,6 +244,7 @@ fn a_node_without_its_cluster_link_lowers_a_route_when_the_pod_moves_to_another_
 
 #[test]
 fn a_drained_speaker_that_exits_leaves_no_route_that_a_better_node_advertises_to_another_router() {
+    // n0 is drained. The better node is n1, which has a session with the router "other".
     let mut site = bgp_site();
     let peering = Some(Peering::new(Neighbor::Address(ip("192.168.1.254")), Asn::new(65_000).unwrap()));
     site.bgp_peers.insert("other".into(), Arc::new(BgpPeer { name: "other".into(), peering, ..BgpPeer::default() }));
