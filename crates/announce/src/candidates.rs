@@ -74,7 +74,7 @@ impl Candidate<'_> {
             || self.restarting.as_ref().is_some_and(|sessions| carries(sessions, eip, family))
     }
 
-    /// True if connection draining is known to work on this node.
+    /// True if this node reports its rules for connection draining, and a healthy kube-proxy.
     fn forwards(&self, family: IpFamily) -> bool {
         self.kube_proxy == Some(true) && self.forwards.is_some_and(|families| families.contains(&family))
     }

@@ -68,6 +68,7 @@ fn view_from_reports(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> LocalV
         candidates: snapshot.nodes.keys().filter(|node| snapshot.is_electable(node)).cloned().collect(),
         owners: reports.flat_map(|report| report.owned.keys().map(|vip| (*vip, report.node.clone()))).collect(),
         exclude_label,
+        // All other fields are facts about the own node, and an observer has none.
         ..LocalView::new(NodeName::default())
     }
 }

@@ -16,7 +16,7 @@ const SERVICES: usize = 1000;
 const CHANGES: u8 = 60;
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Each with its limit in milliseconds. The first two limits are 1 ms above the aims in `docs/performance.md`, because
+/// Each with its limit in milliseconds. The first two limits are 1 ms above our aims of 1 and 2 ms, because
 /// the hellos make each row vary by that much. A moved address needs a decision about all Services, and its limit only
 /// catches a regression.
 const ROWS: [(Change, &str, f64); 3] = [
