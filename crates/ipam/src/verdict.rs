@@ -50,7 +50,8 @@ pub(crate) enum VerdictKind {
 /// and crate `diagnose` into conditions.
 ///
 /// `vips` is the whole desired state, not a difference. It can have entries together with `unmet`, because a Service
-/// keeps its address if a new request is refused. While `is_postponed` is true, the controller does not write the Service.
+/// keeps its address if a new request is refused. While `is_postponed` is true, the controller does not write the
+/// Service.
 ///
 /// If `ours` is an error, an empty `vips` does not mean that the Service loses its addresses: see `no_longer_ours`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -22,8 +22,8 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-/// The API server is stopped for [`STOPPED_FOR`], then runs for [`RUNNING_FOR`], alternately. Chosen: most requests take 1 to
-/// 2 s, half of the allowed time.
+/// The API server is stopped for [`STOPPED_FOR`], then runs for [`RUNNING_FOR`], alternately. Chosen: most requests
+/// take 1 to 2 s, half of the allowed time.
 const STOPPED_FOR: Duration = Duration::from_millis(2000);
 const RUNNING_FOR: Duration = Duration::from_millis(200);
 /// The minimum number of such cycles. Chosen: longer than a leader may lead without a renewal.
