@@ -455,9 +455,9 @@ spec:
                           maxItems: 8
                           type: array
                         missingCount:
-                          description: >-
-                            The number of nodes that send hellos in a subnet of this interface, but whose
-                            hellos do not arrive.
+                          description: |-
+                            The number of nodes that send hellos in a subnet of this interface, but whose hellos do not arrive. If the
+                            interface has no subnet, the nodes that use an interface of the same name count instead.
                           format: int64
                           type: integer
                         unexpected:
