@@ -327,7 +327,7 @@ impl Draft<'_> {
 
     /// Notes what has changed in the Eips of the held addresses.
     fn add_notes_on_eips(&mut self, view: &View<'_>) {
-        // These notes come first, because speakers and later plans read `AddressNotInEip` from the condition.
+        // `AddressNotInEip` comes first among these notes, because speakers and later plans read it from the condition.
         self.displaced.retain(|cause| !cause.is_about(&self.verdict.released));
         self.displaced.sort_by_key(|cause| cause.reason() != Reason::AddressNotInEip);
         self.verdict.notes.extend_from_slice(&self.displaced);

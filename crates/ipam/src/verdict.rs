@@ -68,7 +68,9 @@ pub struct Verdict {
     /// Why the Service does not get what it requests, the most important reason first.
     pub unmet: Vec<RefusalCause>,
     /// Notes on a Service that has what it requests. Their order decides [`Verdict::reason`], which speakers and later
-    /// plans read. So `keep.rs` puts the notes that they need first, and `external_ips.rs` adds its notes last.
+    /// plans read. The order is: a request that an older rule overrides, sharing, Eips, ignored requests, and
+    /// `externalIPs`. So a note on sharing can hide `AddressNotInEip`, which speakers also read from the condition
+    /// `RouteRestrictions`.
     pub notes: Vec<RefusalCause>,
     /// How to replace the addresses that are outside their Eip, excluded, or in conflict, with a kubectl command.
     pub advice: Option<String>,

@@ -31,6 +31,9 @@ impl ReducedEndpoints {
     }
 
     /// `None` if the nodes of the endpoints are unknown. They are always known with the policy `Local`.
+    ///
+    /// Ask the result only which nodes serve a family, and which usable pods the own node has. A count of the pods on
+    /// other nodes, a list of all nodes, or the targets would be incomplete.
     #[must_use]
     pub fn on_nodes(&self) -> Option<&Endpoints> {
         match self {
