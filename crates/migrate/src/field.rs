@@ -44,7 +44,8 @@ impl fmt::Display for Note {
 pub(crate) const OLD_CONFIG: &str = "ConfigMap";
 
 /// The note for all input that another tool must render or decrypt first.
-pub(crate) const NOT_RENDERED: &str = "is not rendered: render it first, or omit -f to read from the cluster";
+pub(crate) const NOT_RENDERED: &str =
+    "is not rendered: render or decrypt it first, or omit -f to read from the cluster";
 
 /// True if the text has a mark of a template, or a variable.
 pub(crate) fn has_placeholder(text: &str) -> bool {

@@ -109,7 +109,7 @@ fn an_unrendered_file_is_refused() {
     ] {
         let converted = beside_complete((path, text));
 
-        assert_first(&converted, Level::Error, "is not rendered: render it first");
+        assert_first(&converted, Level::Error, "is not rendered: render or decrypt it first");
     }
 }
 
