@@ -37,8 +37,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
     node.cut_power().await?;
     let pods = format!("all its pods are on node {} (", node.name());
-    prints(ns, "doctor", &["ERROR PodsOnFailedNodes", &pods]).await?;
+    // `explain` comes first. Once the node's report has expired, it names the node only when that is NotReady, which
+    // takes five minutes in the lab. `doctor` tries a connection, so it has no such gap.
     prints(ns, &format!("explain service {}/web", ns.name()), &[&pods]).await?;
+    prints(ns, "doctor", &["ERROR PodsOnFailedNodes", &pods]).await?;
     node.power_on().await?;
     cluster.site.nodes_ready().await?;
     release::wait_until_ready(cluster).await
