@@ -21,6 +21,8 @@ impl Speaker {
         let last_report = if self.facts.rules_pending { snapshot.speakers.get(&self.config.node) } else { None };
         let forwards = last_report.map_or(&self.facts.forwards, |report| &report.forwards);
 
+        let candidates = self.candidates(snapshot);
+
         // Each field is named, so that a new one does not compile until it has a value here.
         LocalView {
             node: self.config.node.clone(),
@@ -32,9 +34,9 @@ impl Speaker {
             can_reach,
             gateways,
             default_next_hops: self.facts.default_next_hops.clone(),
-            candidates: self.candidates(snapshot),
             faults: self.unhealthy_nodes(),
-            bad_links: self.bad_links(),
+            bad_links: self.bad_links(&candidates),
+            candidates,
             current_since: self.current_since,
             lans: self.lans.iter().map(|(name, lan)| (name.clone(), lan.addresses().collect())).collect(),
             owners: self.owners(),
@@ -90,11 +92,12 @@ impl Speaker {
             .collect()
     }
 
-    fn bad_links(&self) -> BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> {
+    fn bad_links(&self, candidates: &BTreeSet<NodeName>) -> BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> {
         let mut by_lan: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> = BTreeMap::new();
         for (interface, lan) in &self.lans {
-            // A node that works on another LAN stays a candidate, but would never take an offer on this one.
-            let failed = lan.members().failed().filter(|node| self.members().any(|(ready, _)| ready == *node));
+            // A node stays a candidate while it works on another LAN, or until the report of its last speaker expires.
+            // But it would never take an offer on this LAN.
+            let failed = lan.members().failed().filter(|node| candidates.contains(*node));
             let others = lan.members().bad_links().chain(failed.map(|node| (node, LinkQuality::Lossy)));
             for (node, quality) in others.chain([(&self.config.node, lan.link_quality())]) {
                 if quality != LinkQuality::Good {

@@ -690,6 +690,9 @@ impl Cluster {
                 older.into_iter().for_each(|older| self.fault_after(100, Fault::DeletePod(older)));
             }
             Output::Exit => {
+                // The last report does not wait for the throttle (`Writes::finish` in crate `speaker`).
+                self.processes[pid].report = WriteThrottle::new(Duration::ZERO);
+                self.write_report(pid);
                 if self.node(node).lock.is_some_and(|(holder, _)| holder == pid) {
                     self.node_mut(node).kept.0 = HandOver::default();
                 }

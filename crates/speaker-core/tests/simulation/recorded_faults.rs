@@ -298,3 +298,26 @@ fn a_shared_vip_moves_to_the_only_node_that_reaches_both_clients_and_pods() {
         }
     }
 }
+
+/// Only n0 has the pod of the later Service, and its speaker exits. Its last report stays valid, and shows no LAN.
+///
+/// The bug: the next owner kept offering the vip to n0, so no node replaced that owner when it lost its cluster link.
+#[test]
+fn a_shared_vip_is_not_offered_to_a_speaker_that_has_left() {
+    let vip = ip("192.168.9.0");
+    let eips = [eip("front", "192.168.9.0/30")];
+
+    // Either node may be elected, so each is cut off in turn.
+    for (unplugged, with_pod) in [(1, 2), (2, 1)] {
+        let services = [Allocate(vip, TrafficPolicy::Cluster, vec![with_pod]), Share(vip, vec![0])];
+
+        let steps = &[
+            Step { draws: 0, faults: &[], wait: AtLeast(10_000) },
+            Step { draws: 0, faults: &[Terminate(0)], wait: Exactly(5000) },
+            Step { draws: 0, faults: &[ControlPlane(false)], wait: Exactly(2000) },
+            Step { draws: 0, faults: &[Cable(unplugged, CLUSTER, false)], wait: AtLeast(10_000) },
+        ];
+
+        assert_promise_holds(with_two_lans(3, 1, &eips, &services), steps);
+    }
+}
