@@ -295,6 +295,7 @@ demo-recording: platform ## run the demo, and write its recording for the README
 
 .PHONY: bench image deny
 bench: prerequisites prerequisites-rest prerequisites-image ## run the benchmarks and compare them with their limits
+	@scripts/prerequisites.sh bench
 	@$(PART) 'benchmarks' scripts/bench.sh
 
 # The files are checked first, because the release build takes long.

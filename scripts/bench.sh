@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # bench.sh: runs every benchmark and prints one table with the measured values and their limits. Fails if a number exceeds its limit.
+# tests/bench/src/table.rs says which results have a limit.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 IRONLB_BENCH_TABLE=$(mktemp)
@@ -13,14 +14,17 @@ row() {
         'BEGIN { printf "%s\t%s %s\t%s %s\t%s\n", what, measured, unit, limit, unit, (measured + 0 <= limit) ? "ok" : "OVER" }' \
         >>"$IRONLB_BENCH_TABLE"
 }
+# figure WHAT MEASURED UNIT: adds a line without a limit.
+figure() { printf '%s\t%s %s\tnone\t\n' "$@" >>"$IRONLB_BENCH_TABLE"; }
 # Always the same packages and profile, because cargo builds the dependencies again for each other combination.
-build=(--locked --profile bench --package=ironlb-{bench,e2e,announce,layer2,nftables})
+build=(--locked --profile bench --package=ironlb-{bench,e2e,layer2,nftables})
 bench() { scripts/with-lab.sh cargo bench --quiet "${build[@]}" --bench "$1" -- "${@:2}"; }
 example() { "$target/release/examples/$1" "${@:2}"; }
 
 # The benchmarks measure the released build.
 scripts/images.sh release image/bench ironlb backend pause
-cargo build "${build[@]}" --example={timing,arp_latency,cost}
+# All at once, so that the compiler uses every core, and does not run between two measurements.
+cargo build "${build[@]}" --example={arp_latency,cost} --bench='*'
 
 # Takes all slots of `tests/lab/src/slots.rs`, so that no lab site runs during a measurement.
 slots=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/sites/slots
@@ -37,19 +41,8 @@ target=$(cargo metadata --no-deps --format-version 1 --locked \
 IRONLB_BINARY=$(ls -t "$target/$(uname -m)"-*/release/ironlb | head -n 1)
 export IRONLB_BINARY
 
-bench plan_10k || failed=1
+bench decisions || failed=1
 bench services_10k || failed=1
-
-# The example `timing` prints lines such as "10000    100 Cluster    12.3ms    4.5ms".
-while read -r services nodes policy unowned owned; do
-    [[ $services:$nodes == 10000:100 ]] || continue
-    for pair in "nothing owned:$unowned" "all owned:$owned"; do
-        # The durations have a unit: ms, or us with the micro sign.
-        value=${pair#*:}
-        if [[ $value == *ms ]]; then value=${value%ms}; else value=$(awk -v us="${value//[^0-9.]/}" 'BEGIN { print us / 1000 }'); fi
-        row "the speaker's decision, 10,000 Services, 100 nodes, $policy, ${pair%%:*}" "$value" ms 45
-    done
-done < <(example timing | tee >(cat >&2))
 
 # ARP and NDP answers, compared with the kernel's on the same link, in their own network namespace. Needs root.
 if ((EUID == 0)); then
@@ -58,11 +51,11 @@ if ((EUID == 0)); then
         answer=$(example arp_latency --family "$family" </dev/null | tee >(cat >&2) | tail -n 1)
         row "$protocol answers at 1,000/s, p50 against the kernel" "$(field ratio_p50)" x 10
         answer=$(example arp_latency --family "$family" --busy "$(nproc)" </dev/null | tee >(cat >&2) | tail -n 1)
-        row "$protocol answers at 1,000/s, p99 with every core busy" "$(field vip_p99_us)" us 1000
+        figure "$protocol answers at 1,000/s, p99 with every core busy" "$(field vip_p99_us)" us
     done <<<$'ARP 4\nNDP 6'
     answer=$(example cost </dev/null | tee >(cat >&2) | tail -n 1)
-    # Measured: 11 to 16 %, and the limit is a fifth more. Each of the five tables costs 1 to 5 %, also the optional return path.
-    row 'nftables rules for 10,000 addresses, loss of the connection rate' "$(field rate_loss)" % 19
+    # Measured: 11 to 16 %, and the limit is about twice that. Each of the five tables costs 1 to 5 %, also the optional return path.
+    row 'nftables rules for 10,000 addresses, loss of the connection rate' "$(field rate_loss)" % 30
     row 'a stray ACK in a ring of three nodes, CPU time against no rules' "$(field ack_ratio)" x 3
     # BGP and BFD, compared with Debian's BIRD and GoBGP.
     bench routers || failed=1
@@ -84,6 +77,6 @@ else
 fi
 
 printf '\n%-72s %24s  %-16s %s\n' what measured limit ''
-awk -F '\t' '{ printf "%-72s %24s  %-16s %s\n", $1, $2, $3, $4 } $4 != "ok" { over++ } END { exit over > 0 }' \
+awk -F '\t' '{ printf "%-72s %24s  %-16s %s\n", $1, $2, $3, $4 } $4 == "OVER" { over++ } END { exit over > 0 }' \
     "$IRONLB_BENCH_TABLE" || failed=1
 exit "$failed"

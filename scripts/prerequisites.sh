@@ -12,6 +12,7 @@
 #   lab    network tools and FRR for a site with a real Kubernetes, and for `make test`
 #   rest   the other routing daemons and Prometheus, for `make test-rest`
 #   fuzz   a C++ compiler
+#   bench  valgrind, which counts instructions
 #   recording  the program that records the demo
 #   publish  the clients of registries and of GitHub
 #   kernel QEMU, and Debian's kernel for its guest
@@ -333,6 +334,9 @@ go)
 fuzz)
     debian_packages "${build_needs[@]}" "${fuzz_needs[@]}"
     rust
+    ;;
+bench)
+    debian_packages valgrind=valgrind
     ;;
 recording)
     debian_packages python3=python3 termtosvg=termtosvg

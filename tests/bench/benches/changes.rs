@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ironlb_bench::{Change, Incident, ManyNodes, Process, row};
+use ironlb_bench::{Change, Incident, ManyNodes, Process, figure, row};
 use ironlb_lab::{Lifetime, Sandbox, sandbox};
 
 const SERVICES: usize = 1000;
@@ -16,14 +16,13 @@ const SERVICES: usize = 1000;
 const CHANGES: u8 = 60;
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Each with its limit in milliseconds. The first two limits are 1 ms above our aims of 1 and 2 ms, because
-/// the hellos make each row vary by that much. A moved address needs a decision about all Services, and its limit only
-/// catches a regression.
-const ROWS: [(Change, &str, f64); 3] = [
-    (Change::InternalPod, "a pod of a ClusterIP Service", 2.0),
-    (Change::RolloutStep, "a step of a rollout", 3.0),
-    (Change::MovedAddress, "a moved address", 80.0),
-];
+/// The changes that move no address, and so need no decision about all Services.
+const SMALL_CHANGES: [(Change, &str); 2] =
+    [(Change::InternalPod, "a pod of a ClusterIP Service"), (Change::RolloutStep, "a step of a rollout")];
+
+/// The limit of the ratio between a small change and a moved address. Measured: up to 0.07. With a decision about all
+/// Services, it would be near 1.
+const RATIO_LIMIT: f64 = 0.25;
 
 fn main() -> Result<ExitCode> {
     sandbox::run_role()?;
@@ -43,16 +42,25 @@ async fn measure(sandbox: &Sandbox, protocol: String) -> Result<bool> {
     println!("  {SERVICES} new Services: {:.1?}", since(&before, &cluster)?);
 
     let at_rest = cost(&cluster, None).await?;
+    let what = |name: &str| format!("a speaker's CPU time for {name}, 1,000 Services, {protocol}");
+    let moved = cost_of_one(&cluster, Change::MovedAddress, &at_rest).await?;
+    figure(&what("a moved address"), &format!("{moved:.1?}"));
+
     let mut passed = true;
-    for (change, name, limit) in ROWS {
-        let used = cost(&cluster, Some(change)).await?;
-        let most =
-            used.iter().zip(&at_rest).map(|(used, at_rest)| used.saturating_sub(*at_rest)).max().unwrap_or_default();
-        let each = most.as_secs_f64() * 1000.0 / f64::from(CHANGES);
-        let what = format!("a speaker's CPU time for {name}, 1,000 Services, {protocol}");
-        passed &= row(&what, &format!("{each:.1} ms"), &format!("{limit} ms"), each <= limit);
+    for (change, name) in SMALL_CHANGES {
+        let time = cost_of_one(&cluster, change, &at_rest).await?;
+        let ratio = time.div_duration_f64(moved);
+        let limit = format!("{RATIO_LIMIT} x a move");
+        passed &= row(&what(name), &format!("{ratio:.2} x ({time:.1?})"), &limit, ratio <= RATIO_LIMIT);
     }
     Ok(passed)
+}
+
+/// The CPU time that one change adds for the busiest speaker.
+async fn cost_of_one(cluster: &ManyNodes, change: Change, at_rest: &[Duration]) -> Result<Duration> {
+    let used = cost(cluster, Some(change)).await?;
+    let most = used.iter().zip(at_rest).map(|(used, at_rest)| used.saturating_sub(*at_rest)).max();
+    Ok(most.unwrap_or_default() / u32::from(CHANGES))
 }
 
 /// The CPU time of each speaker for all changes of one kind, or for the same time at rest.

@@ -7,15 +7,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ironlb_bench::{Incident, ManyNodes, Process, row};
+use ironlb_bench::{Incident, ManyNodes, Process, figure, row};
 use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
-
-/// The aim for a speaker's CPU time in each incident, in milliseconds.
-const CPU_LIMIT: u64 = 10_000;
-
-/// A first start in Layer 2 can miss the aim, because a speaker probes its addresses in batches, and decides and reports
-/// after each one. Measured: 9 to 23 s, depending on the machine. The limit is a fifth more.
-const CPU_LIMIT_WITH_PROBES: u64 = 28_000;
 
 fn main() -> Result<ExitCode> {
     sandbox::run_role()?;
@@ -71,14 +64,13 @@ impl Run {
             Ok((announced >= self.services.into()).then_some(()))
         })
         .await?;
-        self.row(&format!("{what}: seconds until all are announced"), began.elapsed().as_secs(), 30);
+        self.time(&format!("{what}: until all are announced"), began.elapsed());
 
         self.cluster.wait_until_quiet().await?;
         self.cluster.wait_for_services("True", self.services.into()).await?;
         let writes = self.cluster.costs().await?.since(&before).writes["services"];
         let used = self.cpu_times()?.into_iter().max().unwrap_or_default();
-        let limit = if self.is_layer2() && changed > 0 { CPU_LIMIT_WITH_PROBES } else { CPU_LIMIT };
-        self.row(&format!("{what}: a speaker's CPU time in ms"), used.as_millis().try_into()?, limit);
+        self.time(&format!("{what}: a speaker's CPU time"), used);
         self.row(&format!("{what}: claims"), self.claims().await?.into_iter().sum(), changed);
         // A Service shows first that it waits for a node, and then that it is announced.
         self.row(&format!("{what}: writes of conditions"), writes, 2 * changed);
@@ -93,7 +85,7 @@ impl Run {
 
         let used = self.cpu_times()?.into_iter().zip(times).map(|(now, before)| now - before).max().unwrap_or_default();
         let claims = self.claims().await?.into_iter().zip(claims).map(|(now, before)| now - before).sum();
-        self.row("death: a speaker's CPU time in ms", used.as_millis().try_into()?, CPU_LIMIT);
+        self.time("death: a speaker's CPU time", used);
         self.row("death: claims", claims, moved);
         self.row("death: writes of conditions", costs.writes["services"], moved);
         Ok(())
@@ -147,8 +139,15 @@ impl Run {
         Ok(values)
     }
 
+    fn label(&self, what: &str) -> String {
+        format!("{} Services, {}, {what}", self.services, self.protocol)
+    }
+
+    fn time(&self, what: &str, time: Duration) {
+        figure(&self.label(what), &format!("{time:.1?}"));
+    }
+
     fn row(&mut self, what: &str, measured: u64, limit: u64) {
-        let what = format!("{} Services, {}, {what}", self.services, self.protocol);
-        self.has_passed &= row(&what, &measured.to_string(), &limit.to_string(), measured <= limit);
+        self.has_passed &= row(&self.label(what), &measured.to_string(), &limit.to_string(), measured <= limit);
     }
 }

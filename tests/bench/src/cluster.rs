@@ -24,8 +24,6 @@ pub struct Cluster {
     pub eips: u32,
     /// Size of each Eip, as a prefix length.
     pub prefix_length: u8,
-    /// Length of the Services' names.
-    pub name_length: usize,
 }
 
 impl Cluster {
@@ -43,7 +41,7 @@ impl Cluster {
             snapshot.eips.insert(name.as_str().into(), Arc::new(eip(&name, AddressRange::prefix(prefix))));
         }
         for n in 0..self.services {
-            let id = ServiceId::new(&format!("team-{}", n % 50), &format!("{n:0width$}", width = self.name_length));
+            let id = ServiceId::new(&format!("team-{}", n % 50), &format!("{n:012}"));
             let service = service(id, &format!("pool-{}", n % self.eips), i64::from(n));
             snapshot.services.insert(service.id.clone(), Arc::new(service));
         }
@@ -55,6 +53,9 @@ impl Cluster {
     }
 
     /// The cluster when every Service has its address, every status is written and every vip is announced.
+    ///
+    /// # Panics
+    /// If the controller needs more than 100 rounds. It writes 256 Services in each.
     #[must_use]
     pub fn settled(&self) -> Snapshot {
         let mut snapshot = self.fresh();
@@ -79,35 +80,26 @@ impl Cluster {
     }
 }
 
-/// 10,000 Services with an address, and one new Service that requests an address of Eip `room`. If `is_full`, the
-/// 10,000 have addresses of this Eip, and only its last address is free. Otherwise they have addresses of another Eip.
+/// 10,000 Services with an address of the Eip `room`, and one new Service. Only the last address of the Eip is free.
 ///
 /// # Panics
-/// Never: the prefix is valid.
+/// If fewer than 10,000 addresses of the family follow the start of `room`.
 #[must_use]
-pub fn newcomer(room: Prefix, is_full: bool) -> Snapshot {
+pub fn newcomer(room: Prefix) -> Snapshot {
     const SERVICES: u32 = 10_000;
     let (range, mut snapshot) = (AddressRange::prefix(room), Snapshot::default());
-    let (first, length) = match IpFamily::of(range.first()) {
-        IpFamily::V4 => (IpAddr::from([172, 16, 0, 0]), 16),
-        IpFamily::V6 => (IpAddr::from([0xfd16, 0, 0, 0, 0, 0, 0, 0]), 112),
-    };
-    let other = AddressRange::prefix(Prefix::new(first, length).expect("a prefix length of its family"));
-    let filled = if is_full { range } else { other };
-    let at = |n: u32| match filled.first() {
+    let at = |n: u32| match range.first() {
         IpAddr::V4(first) => IpAddr::V4((u32::from(first) + n).into()),
         IpAddr::V6(first) => IpAddr::V6((u128::from(first) + u128::from(n)).into()),
     };
-    let mut eips = [eip("room", range), eip("other", other)];
-    let single = AddressRange::single(range.last());
-    if let Some(held) = AddressRange::new(range.first(), at(SERVICES - 1)).filter(|_| is_full) {
-        eips[0].pool = Pool::new(&[held, single], &[]);
-    }
-    snapshot.eips.extend(eips.map(|eip| (eip.name.clone(), Arc::new(eip))));
+    let held = AddressRange::new(range.first(), at(SERVICES - 1)).expect("two addresses of one family, in order");
+    let room = Eip { pool: Pool::new(&[held, AddressRange::single(range.last())], &[]), ..eip("room", range) };
+    snapshot.eips.insert(room.name.clone(), Arc::new(room));
+
     let family = IpFamily::of(range.first());
     for n in 0..SERVICES {
         let mut held = service(ServiceId::new("team", &format!("{n:05}")), "room", i64::from(n));
-        held.families = [IpFamily::of(at(n))].into();
+        held.families = [family].into();
         held.ingress = [IngressAddress::Ip(at(n))].into();
         held.wanted_eip = None;
         snapshot.services.insert(held.id.clone(), Arc::new(held));
@@ -119,14 +111,13 @@ pub fn newcomer(room: Prefix, is_full: bool) -> Snapshot {
 }
 
 /// The snapshot after the controller has written everything.
-#[must_use]
-pub fn settled(mut snapshot: Snapshot) -> Snapshot {
+fn settled(mut snapshot: Snapshot) -> Snapshot {
     for second in 0..100 {
         let mut memory =
             Memory::new(Limits { request_timeout: Duration::from_secs(4), conflict_counts: Duration::from_mins(5) });
         let done = step(&snapshot, &mut memory, Timestamp::from_millis(second * 1000));
         if done.actions.is_empty() {
-            break;
+            return snapshot;
         }
         for planned in done.actions {
             match planned.action {
@@ -158,7 +149,7 @@ pub fn settled(mut snapshot: Snapshot) -> Snapshot {
             }
         }
     }
-    snapshot
+    panic!("the controller still writes after 100 rounds");
 }
 
 fn used_entry(address: &str, holders: &str) -> Option<(IpAddr, Box<[ServiceId]>)> {

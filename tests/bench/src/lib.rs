@@ -1,5 +1,5 @@
-//! Benchmarks (`make bench`): the time of decisions, and the cost of the controller with a real API server. Each result
-//! has a limit.
+//! Benchmarks (`make bench`): the work of decisions, and the cost of controller and speakers with a real API server.
+//! `table.rs` says which results have a limit.
 //!
 //! This library makes the clusters and Services, starts the programs, measures the time and prints the table. Start
 //! reading at the benchmarks, one file for each.
@@ -19,11 +19,11 @@ mod stopwatch;
 mod table;
 
 pub use changes::Change;
-pub use cluster::{Cluster, newcomer, settled};
+pub use cluster::{Cluster, newcomer};
 pub use costs::Costs;
 pub use many_nodes::{Incident, ManyNodes};
 pub use process::{Metrics, Process};
 pub use services::{ServiceGroup, Shown};
 pub use site::{Site, service};
-pub use stopwatch::{compare, report};
-pub use table::row;
+pub use stopwatch::median_time;
+pub use table::{figure, row};

@@ -1,4 +1,7 @@
 //! Lines of the table at the end of `make bench`: what, measured, limit, result.
+//!
+//! No limit may depend on the speed of the machine. So a limit is for a count, for memory, for a time or a CPU share
+//! that timers set, or for a ratio to a reference in the same run. Any other result is a [`figure`].
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -11,12 +14,23 @@ const FILE: &str = "IRONLB_BENCH_TABLE";
 /// # Panics
 /// If the file cannot be written.
 pub fn row(what: &str, measured: &str, limit: &str, passed: bool) -> bool {
-    let verdict = if passed { "ok" } else { "OVER" };
+    line(what, measured, limit, if passed { "ok" } else { "OVER" });
+    passed
+}
+
+/// Prints one line of the table without a limit.
+///
+/// # Panics
+/// If the file cannot be written.
+pub fn figure(what: &str, measured: &str) {
+    line(what, measured, "none", "");
+}
+
+fn line(what: &str, measured: &str, limit: &str, verdict: &str) {
     println!("  {what:<72} {measured:>24}  limit {limit:<16} {verdict}");
     if let Some(path) = std::env::var_os(FILE) {
         let line = format!("{what}\t{measured}\t{limit}\t{verdict}\n");
         let opened = OpenOptions::new().append(true).create(true).open(path);
         opened.and_then(|mut file| file.write_all(line.as_bytes())).expect("the file of the table can be written");
     }
-    passed
 }

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ironlb_bench::row;
+use ironlb_bench::{figure, row};
 use ironlb_e2e::cluster::TestCluster;
 use ironlb_e2e::scenarios::api_server::leader_faults;
 use ironlb_e2e::{runner, scenarios};
@@ -31,7 +31,12 @@ const SCENARIOS: [&str; 12] = [
 
 const SLOW: &str = "slow-api-server";
 
-/// The limit for a duration, in milliseconds.
+/// True if no timer sets this duration, so that it depends on the speed of the machine and has no limit.
+fn is_only_work(scenario: &str, what: &str) -> bool {
+    matches!(scenario, "helm-upgrade" | "bgp-routes") || what == "two Services with one address"
+}
+
+/// The limit for a duration that timers set, in milliseconds.
 fn limit(scenario: &str, what: &str) -> Option<u64> {
     Some(match (scenario, what) {
         // Three hellos are missing after 300 ms. The rest is for the probes to the kernel, the decision and the client.
@@ -40,8 +45,6 @@ fn limit(scenario: &str, what: &str) -> Option<u64> {
         ("bgp-pod-failover", _) => 1_500,
         // The same as a failover, and 200 ms for the rules that avoid the dead pod.
         (_, "last late TCP connection" | "last lost UDP query") => 700,
-        // The leader needs an event, a decision and a write.
-        (_, "two Services with one address") => 1_000,
         // The old leader releases its Lease.
         ("leader-stopped", _) => 3_000,
         // The policy takes effect up to 5 s after its creation.
@@ -49,8 +52,6 @@ fn limit(scenario: &str, what: &str) -> Option<u64> {
         // The Lease lasts 15 s. The new leader waits 4 s, because the API server may still process a request of the old
         // one. Then it lists and writes.
         (_, "until the next address") => 20_000,
-        ("helm-upgrade", _) => 100,
-        ("bgp-routes", _) => 1_000,
         // The hold time is 9 s. 1 s is for the router's own timers.
         (_, "power cut, Frr without BFD" | "power cut, Bird without BFD") => 10_000,
         // BFD detects a silent peer after 3 x 50 ms. The rest is for the router.
@@ -58,6 +59,17 @@ fn limit(scenario: &str, what: &str) -> Option<u64> {
         (_, what) if what.contains("Bird") => 200,
         _ => return None,
     })
+}
+
+/// Prints a line of the table. False if the duration exceeds its limit.
+fn show(scenario: &str, what: &str, time: Duration) -> Result<bool> {
+    let (label, measured) = (format!("{scenario}: {what}"), format!("{time:.1?}"));
+    if is_only_work(scenario, what) {
+        figure(&label, &measured);
+        return Ok(true);
+    }
+    let limit = Duration::from_millis(limit(scenario, what).with_context(|| format!("no limit for {what}"))?);
+    Ok(row(&label, &measured, &format!("{limit:?}"), time <= limit))
 }
 
 fn main() -> Result<ExitCode> {
@@ -79,10 +91,7 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
         for scenario in plan.all().filter(|scenario| SCENARIOS.contains(&scenario.name)) {
             let changes = leader_faults::changes(&cluster).await?;
             for (what, time) in runner::run_scenario(&cluster, scenario).await.context(scenario.name)? {
-                let limit = limit(scenario.name, &what).with_context(|| format!("no limit for {what}"))?;
-                let limit = Duration::from_millis(limit);
-                let what = format!("{}: {what}", scenario.name);
-                is_fulfilled &= row(&what, &format!("{time:.1?}"), &format!("{limit:?}"), time <= limit);
+                is_fulfilled &= show(scenario.name, &what, time)?;
             }
             let is_leader_fault = leader_faults::SCENARIOS.iter().any(|fault| fault.name == scenario.name);
             if is_leader_fault || scenario.name == SLOW {

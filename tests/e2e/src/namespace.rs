@@ -85,7 +85,7 @@ impl<'a> TestNamespace<'a> {
         println!("    {}: {text}", self.namespace);
     }
 
-    /// Records a duration. Tests do not check it. `benches/failover.rs` compares it with a limit.
+    /// Records a duration. Tests do not check it. `benches/failover.rs` shows it in its table.
     pub fn record_time(&self, what: &str, time: Duration) {
         self.print(&format!("{what}: {time:.1?}"));
         self.times.borrow_mut().push((what.to_owned(), time));

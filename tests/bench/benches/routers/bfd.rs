@@ -4,7 +4,7 @@ use std::num::NonZeroU8;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ironlb_bench::row;
+use ironlb_bench::{figure, row};
 use ironlb_bfd_proto::{Config, Interval};
 use ironlb_bgp_proto::BfdState;
 use ironlb_interop::{Watcher, pair, processor_time};
@@ -17,9 +17,6 @@ const CUTS: u32 = 10;
 /// How long the CPU cost is measured.
 const MEASURING_TIME: Duration = Duration::from_secs(5);
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Limit for the CPU time of one end, in percent of a core: 1,000 packets a second in each direction. Chosen: twice the
-/// value measured with both cores busy.
-const PROCESSOR_LIMIT: f64 = 8.0;
 /// A session is down after three intervals of 50 ms without a packet. The last packet came up to one interval before
 /// the cut.
 const MEDIAN_LIMIT: Duration = Duration::from_millis(150);
@@ -38,12 +35,10 @@ pub(crate) async fn fifty(network: &Network) -> Result<bool> {
     let begun = Instant::now();
     tokio::time::sleep(MEASURING_TIME).await;
     let used = processor_time()?.saturating_sub(before.0).as_secs_f64() / begun.elapsed().as_secs_f64();
-    let percent = 100.0 * used / 2.0;
-    let measured = format!("{percent:.1} % of a core");
-    let mut passed =
-        row("BFD, 50 sessions x 50 ms", &measured, &format!("{PROCESSOR_LIMIT} %"), percent <= PROCESSOR_LIMIT);
+    // This process has both ends.
+    figure("BFD, 50 sessions x 50 ms", &format!("{:.1} % of a core", 100.0 * used / 2.0));
     let flaps = downs(&one) - before.1;
-    passed &=
+    let mut passed =
         row("BFD, 50 sessions x 3 x 50 ms: sessions that went down without a cut", &flaps.to_string(), "0", flaps == 0);
 
     let switch = Netns::named(SWITCH);

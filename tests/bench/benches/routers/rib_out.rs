@@ -2,23 +2,19 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_bench::{report, row};
+use ironlb_bench::{figure, median_time, row};
 use ironlb_bgp_proto::{Config, OwnAddresses, RibOut, RouterId, negotiate};
 use ironlb_model::{Asn, RouteAttributes};
 
 use crate::{plain, routes};
 
-/// A measured time plus a fifth.
-const LIMIT: Duration = Duration::from_millis(35);
 /// The limit for the longer of the two UPDATEs. It has no room for a second prefix: header 19, lengths 4, ORIGIN 4,
 /// AS_PATH 9, NEXT_HOP 7, MED 7, prefix 5.
 const BYTES: usize = 55;
 /// A /32 prefix needs 5 octets. Headers and attributes of full UPDATEs add a hundredth.
 const BYTES_PER_ROUTE: f64 = 5.1;
-const RUNS: usize = 21;
 
 /// Changes one of this number of routes, and changes it back.
 pub(crate) fn change(count: u32) -> Result<bool> {
@@ -52,12 +48,13 @@ pub(crate) fn change(count: u32) -> Result<bool> {
         let mut most = 0;
         let mut sides = [&other, &before].into_iter().cycle();
         let mut messages = 0;
-        passed &= report(&format!("one route of 100,000 {what}: to its UPDATE"), RUNS, LIMIT, || {
+        let time = median_time(|| {
             rib.set_desired(Arc::clone(sides.next().unwrap_or(&before)));
             let all = messages_of(&mut rib);
             messages = messages.max(all.len());
             most = most.max(all.iter().map(Vec::len).sum::<usize>());
         });
+        figure(&format!("one route of 100,000 {what}: to its UPDATE"), &format!("{time:.1?}"));
         ensure!(messages == 1, "{messages} messages for one route");
         passed &=
             row(&format!("one route of 100,000 {what}: octets"), &most.to_string(), &BYTES.to_string(), most <= BYTES);

@@ -22,8 +22,9 @@ use crate::{NODES, Site};
 /// The length of each flood.
 const LENGTH: Duration = Duration::from_secs(10);
 
-/// The part of a core that a speaker may use. Hellos and the API server need a little of it without a flood too.
-const SHARE: f64 = 0.25;
+/// The part of a core that a speaker may use. It pauses to keep the frames within a fifth of a core, and its decisions
+/// within a tenth. The rest is for its work without a flood.
+const SHARE: f64 = 0.35;
 
 /// The number of requests of another host.
 const REQUESTS: u32 = 100;

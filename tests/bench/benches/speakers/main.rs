@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use ironlb_bench::failover::{SETTLING_TIME, answered, power_cut, vips};
-use ironlb_bench::{Site, row, service};
+use ironlb_bench::{Site, figure, row, service};
 use ironlb_lab::arp;
 use ironlb_lab::netns::NIC;
 use ironlb_lab::probe::Failure;
@@ -25,10 +25,9 @@ const NODES: u8 = 10;
 /// How often each fault is repeated. The table has the worst result.
 const REPEATS: usize = 20;
 
-/// The limits.
+/// The limits. Timers set these times: three hellos, the wait for a restart, and the probes for a new vip.
 const OUTAGE: Duration = Duration::from_millis(500);
 const NEW_ASKERS: Duration = Duration::from_millis(2500);
-const FIRST_ANSWER: Duration = Duration::from_millis(150);
 const FIRST_ANSWER_AFTER_PROBE: Duration = Duration::from_millis(1300);
 /// MiB.
 const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 81.0)];
@@ -103,8 +102,11 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
         passed &= killed_speakers(&mut site, false).await?;
     }
     if is_wanted("new") {
-        passed &= new_services(&site, "unprobed", 150, "", FIRST_ANSWER).await?;
-        passed &= new_services(&site, "ipv4", 110, ", with the probe", FIRST_ANSWER_AFTER_PROBE).await?;
+        let what = "Service created to first ARP answer";
+        let (_, measured) = summarize(what, new_services(&site, "unprobed", 150).await?);
+        figure(what, &measured);
+        let times = new_services(&site, "ipv4", 110).await?;
+        passed &= worst(&format!("{what}, with the probe"), times, FIRST_ANSWER_AFTER_PROBE);
     }
     if is_wanted("busy") {
         passed &= busy_cores(&site).await?;
@@ -116,12 +118,17 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
 }
 
 /// Prints all results, and a row with the worst.
-fn worst(what: &str, mut results: Vec<Duration>, limit: Duration) -> bool {
+fn worst(what: &str, results: Vec<Duration>, limit: Duration) -> bool {
+    let (worst, measured) = summarize(what, results);
+    row(what, &measured, &format!("{limit:?}"), worst <= limit)
+}
+
+/// Prints all results. Returns the worst, and a text for the table.
+fn summarize(what: &str, mut results: Vec<Duration>) -> (Duration, String) {
     results.sort_unstable();
     println!("  {what}: {results:.0?}");
     let (median, worst) = (results[results.len() / 2], results[results.len() - 1]);
-    let measured = format!("{}ms (median {}ms)", worst.as_millis(), median.as_millis());
-    row(what, &measured, &format!("{limit:?}"), worst <= limit)
+    (worst, format!("{}ms (median {}ms)", worst.as_millis(), median.as_millis()))
 }
 
 /// Asks the LAN for a vip until a node answers.
@@ -169,7 +176,7 @@ async fn killed_speakers(site: &mut Site, is_restarted: bool) -> Result<bool> {
 }
 
 /// Creates Services and measures the time until their vips are answered.
-async fn new_services(site: &Site, eip: &str, first: u8, how: &str, limit: Duration) -> Result<bool> {
+async fn new_services(site: &Site, eip: &str, first: u8) -> Result<Vec<Duration>> {
     let mut times = Vec::new();
     for number in (first..).take(REPEATS) {
         let vip = Ipv4Addr::new(192, 168, 0, number);
@@ -181,7 +188,7 @@ async fn new_services(site: &Site, eip: &str, first: u8, how: &str, limit: Durat
         services.create(&kube::api::PostParams::default(), &serde_json::from_value(new.clone())?).await?;
         times.push(first_answer(site, vip)?);
     }
-    Ok(worst(&format!("Service created to first ARP answer{how}"), times, limit))
+    Ok(times)
 }
 
 /// Creates 1,000 and 10,000 Services for one node. With the first 1,000, the power of this node is cut.
