@@ -331,8 +331,8 @@ release-check:
 
 # The binary links to these pages.
 release: export IRONLB_DOCS = https://github.com/$(GITHUB_REPOSITORY)/blob/v$(VERSION)/docs
-release: release-check image ## on the tag of a version: write all files of the release to dist/
-	@$(PART) 'files of the release' scripts/release.sh pack
+release: release-check image ## on the tag of a version: write all files of the release to dist/; ARCH=amd64 for a trial
+	@ARCHITECTURES='$(ARCH)' $(PART) 'files of the release' scripts/release.sh pack
 
 publish: ## sign and publish the files of `make release`; the workflow does this
 	@scripts/prerequisites.sh publish
