@@ -9,6 +9,7 @@ use ironlb_model::{Health, InterfaceName, Interfaces, LinkQuality, NodeName, Pre
 use ironlb_nftables_rules::LostNodes;
 
 use super::Speaker;
+use super::presence::Presence;
 use crate::LocalFacts;
 
 impl Speaker {
@@ -35,7 +36,7 @@ impl Speaker {
             gateways,
             default_next_hops: self.facts.default_next_hops.clone(),
             faults: self.unhealthy_nodes(),
-            bad_links: self.bad_links(&candidates),
+            bad_links: self.bad_links(&candidates, snapshot),
             candidates,
             current_since: self.current_since,
             lans: self.lans.iter().map(|(name, lan)| (name.clone(), lan.addresses().collect())).collect(),
@@ -92,13 +93,18 @@ impl Speaker {
             .collect()
     }
 
-    fn bad_links(&self, candidates: &BTreeSet<NodeName>) -> BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> {
+    fn bad_links(
+        &self,
+        candidates: &BTreeSet<NodeName>,
+        snapshot: &Snapshot,
+    ) -> BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> {
         let mut by_lan: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> = BTreeMap::new();
         for (interface, lan) in &self.lans {
             // A node stays a candidate while it works on another LAN, or until the report of its last speaker expires.
             // But it would never take an offer on this LAN.
-            let failed = lan.members().failed().filter(|node| candidates.contains(*node));
-            let others = lan.members().bad_links().chain(failed.map(|node| (node, LinkQuality::Lossy)));
+            let absent =
+                self.absent_from(interface, lan, snapshot).into_iter().filter(|node| candidates.contains(*node));
+            let others = lan.members().bad_links().chain(absent.map(|node| (node, LinkQuality::Lossy)));
             for (node, quality) in others.chain([(&self.config.node, lan.link_quality())]) {
                 if quality != LinkQuality::Good {
                     by_lan.entry(interface.clone()).or_default().insert(node.clone(), quality);
@@ -106,6 +112,28 @@ impl Speaker {
             }
         }
         by_lan
+    }
+
+    /// The nodes whose speakers have failed on this LAN, or take no part in it. Empty if hellos cannot show that.
+    fn absent_from<'a>(
+        &'a self,
+        interface: &'a InterfaceName,
+        lan: &'a Lan,
+        snapshot: &'a Snapshot,
+    ) -> BTreeSet<&'a NodeName> {
+        let mut absent: BTreeSet<&NodeName> = lan.members().failed().collect();
+        if !lan.members().cannot_rely_on_hellos() {
+            // The reports count too, because this speaker may have started after the other one left.
+            let outside =
+                self.speakers_on(interface, snapshot).filter(|(_, presence)| *presence == Presence::OnlyInSubnet);
+            absent.extend(outside.map(|(other, _)| &other.node));
+        }
+
+        // A hello is newer than a report.
+        for (node, _) in lan.members().ready() {
+            absent.remove(node);
+        }
+        absent
     }
 
     /// The other nodes whose speakers are ready on a LAN of this node. A node may appear for each LAN.

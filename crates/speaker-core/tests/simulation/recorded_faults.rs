@@ -310,14 +310,34 @@ fn a_shared_vip_is_not_offered_to_a_speaker_that_has_left() {
     // Either node may be elected, so each is cut off in turn.
     for (unplugged, with_pod) in [(1, 2), (2, 1)] {
         let services = [Allocate(vip, TrafficPolicy::Cluster, vec![with_pod]), Share(vip, vec![0])];
+        // A new speaker has never heard the one that left.
+        for upgrade in [&[][..], &[Start(with_pod)]] {
+            let steps = &[
+                Step { draws: 0, faults: &[], wait: AtLeast(10_000) },
+                Step { draws: 0, faults: &[Terminate(0)], wait: Exactly(5000) },
+                Step { draws: 0, faults: upgrade, wait: Exactly(3000) },
+                Step { draws: 0, faults: &[ControlPlane(false)], wait: Exactly(2000) },
+                Step { draws: 0, faults: &[Cable(unplugged, CLUSTER, false)], wait: AtLeast(10_000) },
+            ];
 
-        let steps = &[
-            Step { draws: 0, faults: &[], wait: AtLeast(10_000) },
-            Step { draws: 0, faults: &[Terminate(0)], wait: Exactly(5000) },
-            Step { draws: 0, faults: &[ControlPlane(false)], wait: Exactly(2000) },
-            Step { draws: 0, faults: &[Cable(unplugged, CLUSTER, false)], wait: AtLeast(10_000) },
-        ];
-
-        assert_promise_holds(with_two_lans(3, 1, &eips, &services), steps);
+            assert_promise_holds(with_two_lans(3, 1, &eips, &services), steps);
+        }
     }
+}
+
+/// The new speaker must judge n0 as its neighbor does, or that neighbor takes the vip that it offers to n0.
+#[test]
+fn an_upgrade_moves_no_shared_vip_after_the_speaker_of_the_common_node_has_left() {
+    let vip = ip("192.168.9.0");
+    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![1, 2]), Share(vip, vec![0])];
+    let mut cluster = with_two_lans(3, 1, &[eip("front", "192.168.9.0/30")], &services);
+    cluster.run(10_000);
+    cluster.fault(Terminate(0));
+    cluster.run(5000);
+    let owner = cluster.answering(FRONT, vip).next().unwrap();
+
+    cluster.fault(Start(owner));
+    cluster.run(5000);
+
+    assert_eq!(Vec::from_iter(cluster.answering(FRONT, vip)), [owner]);
 }
