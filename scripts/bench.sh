@@ -8,10 +8,10 @@ export IRONLB_BENCH_TABLE
 trap 'rm -f "$IRONLB_BENCH_TABLE"' EXIT
 failed=0
 
-# row WHAT MEASURED UNIT LIMIT: adds a line to the table. MEASURED must not exceed LIMIT.
+# row WHAT MEASURED UNIT LIMIT: adds a line to the table. MEASURED must be a number, and must not exceed LIMIT.
 row() {
     awk -v what="$1" -v measured="$2" -v unit="$3" -v limit="$4" \
-        'BEGIN { printf "%s\t%s %s\t%s %s\t%s\n", what, measured, unit, limit, unit, (measured + 0 <= limit) ? "ok" : "OVER" }' \
+        'BEGIN { printf "%s\t%s %s\t%s %s\t%s\n", what, measured, unit, limit, unit, (measured ~ /^-?[0-9.]+$/ && measured + 0 <= limit) ? "ok" : "OVER" }' \
         >>"$IRONLB_BENCH_TABLE"
 }
 # figure WHAT MEASURED UNIT: adds a line without a limit.
@@ -46,7 +46,7 @@ bench services_10k || failed=1
 
 # ARP and NDP answers, compared with the kernel's on the same link, in their own network namespace. Needs root.
 if ((EUID == 0)); then
-    field() { sed -n "s/.*$1=\([0-9.]*\).*/\1/p" <<<"$answer"; }
+    field() { sed -n "s/.*$1=\([-0-9.]*\).*/\1/p" <<<"$answer"; }
     while read -r protocol family; do
         answer=$(example arp_latency --family "$family" </dev/null | tee >(cat >&2) | tail -n 1)
         row "$protocol answers at 1,000/s, p50 against the kernel" "$(field ratio_p50)" x 10

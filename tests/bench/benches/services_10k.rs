@@ -39,6 +39,9 @@ const STREAM: (usize, Duration) = (2_000, Duration::from_millis(50));
 const RATIO_LIMIT: f64 = 2.5;
 /// MiB.
 const MEMORY_LIMIT: f64 = 60.0;
+/// Percent of a core, over a hundred times what an idle controller needs. It only catches a loop that never waits,
+/// which takes a whole core on any machine.
+const IDLE_LIMIT: f64 = 50.0;
 
 /// The limits of `status.used`.
 const USED_ENTRIES: usize = 20_000;
@@ -225,9 +228,10 @@ async fn idle(controller: &Process, when: &str) -> Result<bool> {
     tokio::time::sleep(window).await;
     let share = (controller.processor_time()? - cost).as_secs_f64() / window.as_secs_f64() * 100.0;
     let Memory { now, peak: most } = controller.memory()?;
-    figure(&format!("CPU while idle, {when}"), &format!("{share:.1} % of a core"));
+    let measured = format!("{share:.1} % of a core");
+    let waits = row(&format!("CPU while idle, {when}"), &measured, &format!("{IDLE_LIMIT} %"), share <= IDLE_LIMIT);
     let memory = format!("{now:.0} MiB, at most {most:.0}");
-    Ok(row(&format!("memory {when}"), &memory, &format!("{MEMORY_LIMIT} MiB"), now <= MEMORY_LIMIT))
+    Ok(row(&format!("memory {when}"), &memory, &format!("{MEMORY_LIMIT} MiB"), now <= MEMORY_LIMIT) && waits)
 }
 
 /// Deletes a tenth of the Services and creates them again with the same names.

@@ -33,7 +33,7 @@ const SLOW: &str = "slow-api-server";
 
 /// True if no timer sets this duration, so that it depends on the speed of the machine and has no limit.
 fn is_only_work(scenario: &str, what: &str) -> bool {
-    matches!(scenario, "helm-upgrade" | "bgp-routes") || what == "two Services with one address"
+    scenario == "bgp-routes" || what == "two Services with one address"
 }
 
 /// The limit for a duration that timers set, in milliseconds.
@@ -52,6 +52,8 @@ fn limit(scenario: &str, what: &str) -> Option<u64> {
         // The Lease lasts 15 s. The new leader waits 4 s, because the API server may still process a request of the old
         // one. Then it lists and writes.
         (_, "until the next address") => 20_000,
+        // A hand-over takes milliseconds. If it fails, the next speaker or another node waits for at least a second.
+        ("helm-upgrade", _) => 500,
         // The hold time is 9 s. 1 s is for the router's own timers.
         (_, "power cut, Frr without BFD" | "power cut, Bird without BFD") => 10_000,
         // BFD detects a silent peer after 3 x 50 ms. The rest is for the router.

@@ -46,11 +46,13 @@ pub(crate) async fn fifty(network: &Network) -> Result<bool> {
     for _ in 0..CUTS {
         let begun = Instant::now();
         switch.exec(&["ip", "link", "set", "n3", "down"]).await?;
+        // The start of the program takes far longer than its end, and depends on the machine.
+        let cut_at = Instant::now();
         for session in names() {
             let down = one.reaches(&session, "down", PATIENCE, |seen| seen.bfd == BfdState::Down).await?;
             // The session went down before the cut: a flap.
             ensure!(down.at > begun, "{session} was down before the cut");
-            times.push(down.at.duration_since(begun));
+            times.push(down.at.duration_since(cut_at));
         }
         switch.exec(&["ip", "link", "set", "n3", "up"]).await?;
         up(&one).await?;
