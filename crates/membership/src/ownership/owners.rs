@@ -226,6 +226,14 @@ impl Owners {
             // Two nodes can yield to each other in the same moment. Then no node has withdrawn the vip.
             self.causes.insert(vip, other_claims::why_ended(members, node, vip, self.yielded.contains_key(&vip)));
         }
+
+        // If this node has missed a move, the vip seems withdrawn by its old owner while the new one offers it.
+        let withdrawn = self.causes.iter_mut().filter(|(_, cause)| matches!(cause, ClaimCause::Withdrawn(_)));
+        for (vip, cause) in withdrawn.filter(|(vip, _)| !self.others.contains_key(vip)) {
+            if let Some((_, node)) = other_claims::offers_of(members, *vip).next() {
+                *cause = ClaimCause::HandedOver(node.clone());
+            }
+        }
     }
 
     /// Gives up each vip on which another node has a better claim, and defends those with a worse one.

@@ -341,3 +341,25 @@ fn an_upgrade_moves_no_shared_vip_after_the_speaker_of_the_common_node_has_left(
 
     assert_eq!(Vec::from_iter(cluster.answering(FRONT, vip)), [owner]);
 }
+
+/// While n2 cannot receive on the LAN of the vip, the vip moves from n0 to n1, and then its pod moves to n2. n1 offers
+/// the vip at once, because it hears n2 on the other LAN.
+///
+/// The bug: after the repair, n2 saw only that n0 had dropped its claim. So it waited for 20 s, as for a withdrawn vip.
+#[test]
+fn a_node_that_has_missed_a_move_takes_the_offer_of_the_new_owner() {
+    let vip = ip("192.168.9.0");
+    let eips = [eip("cluster", "10.0.0.0/30"), eip("front", "192.168.9.0/30")];
+    let services = [Allocate(vip, TrafficPolicy::Local, vec![0])];
+    let port = |receives| [Port { node: 2, lan: FRONT, sends: true, receives }];
+
+    let steps = &[
+        Step { draws: 0, faults: &[], wait: AtLeast(10_000) },
+        Step { draws: 0, faults: &port(false), wait: AtLeast(5000) },
+        Step { draws: 0, faults: &[MovePods(vip, vec![1])], wait: AtLeast(5000) },
+        Step { draws: 0, faults: &[ReplacePods(vip, vec![2])], wait: AtLeast(5000) },
+        Step { draws: 0, faults: &port(true), wait: AtLeast(10_000) },
+    ];
+
+    assert_promise_holds(with_two_lans(3, 1, &eips, &services), steps);
+}
