@@ -29,9 +29,9 @@ impl Host {
     pub(crate) fn new() -> Self {
         let create = || unshare(CloneFlags::CLONE_NEWNET).map(|()| File::open("/proc/thread-self/ns/net").unwrap());
         let host = Self(thread::spawn(create).join().unwrap().expect("this needs root"));
-        host.sh(
-            "ip link set lo up; sysctl -qw net.ipv6.conf.default.accept_dad=0 net.ipv4.conf.{all,default}.rp_filter=0",
-        );
+        // A new namespace inherits the IPv4 settings of the machine, on which Docker turns forwarding on.
+        host.sh("ip link set lo up
+             sysctl -qw net.ipv6.conf.default.accept_dad=0 net.ipv4.conf.{all,default}.rp_filter=0 net.ipv4.ip_forward=0");
         host
     }
 
