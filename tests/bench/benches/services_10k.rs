@@ -222,6 +222,7 @@ async fn idle(controller: &Process, when: &str) -> Result<bool> {
         if now == before && controller.processor_time()? - cost < Duration::from_millis(300) {
             break;
         }
+        ensure!(now == before || begun.elapsed() < PATIENCE, "the controller still writes after {PATIENCE:?}");
         before = now;
     }
     let (window, cost) = (Duration::from_secs(10), controller.processor_time()?);
