@@ -228,9 +228,9 @@ impl Owners {
         }
 
         // If this node has missed a move, the vip seems withdrawn by its old owner while the new one offers it.
-        let withdrawn = self.causes.iter_mut().filter(|(_, cause)| matches!(cause, ClaimCause::Withdrawn(_)));
-        for (vip, cause) in withdrawn.filter(|(vip, _)| !self.others.contains_key(vip)) {
-            if let Some((_, node)) = other_claims::offers_of(members, *vip).next() {
+        // Do not iterate over `causes` here: each hello can add to it, and only the next election shortens it.
+        for (node, vip) in other_claims::offers(members).filter(|(_, vip)| !self.others.contains_key(vip)) {
+            if let Some(cause @ ClaimCause::Withdrawn(_)) = self.causes.get_mut(&vip) {
                 *cause = ClaimCause::HandedOver(node.clone());
             }
         }
