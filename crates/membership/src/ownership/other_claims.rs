@@ -20,7 +20,7 @@ pub(crate) fn valid(members: &Members) -> impl Iterator<Item = (&NodeName, IpAdd
     })
 }
 
-/// The offers of the nodes that still answer for the offered vips.
+/// Each vip that another node offers and still answers for, with that node.
 pub(crate) fn offers(members: &Members) -> impl Iterator<Item = (&NodeName, IpAddr)> {
     members.iter().filter(|member| member.is_answering(members.awake())).flat_map(|member| {
         let offered = member.claims().iter().filter(|(_, claim)| claim.is_offered);

@@ -228,7 +228,7 @@ impl Owners {
         }
 
         // If this node has missed a move, the vip seems withdrawn by its old owner while the new one offers it.
-        // Do not iterate over `causes` here: until the next election, each hello can make it longer.
+        // Do not iterate over `causes` here, because each hello can add entries to it until the next election.
         for (node, vip) in other_claims::offers(members).filter(|(_, vip)| !self.others.contains_key(vip)) {
             if let Some(cause @ ClaimCause::Withdrawn(_)) = self.causes.get_mut(&vip) {
                 *cause = ClaimCause::HandedOver(node.clone());
