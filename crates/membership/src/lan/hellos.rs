@@ -36,7 +36,7 @@ impl Lan {
                 if has_turned_bad {
                     self.own_link.note_bad_link(self.members.awake());
                 }
-                self.read_claims(hello, effect);
+                self.read_claims(hello, effect, was_late);
                 self.read_observations(id, hello);
                 self.follow_up(sender, hello);
             }
@@ -53,9 +53,10 @@ impl Lan {
         }
     }
 
-    fn read_claims(&mut self, hello: &Hello, effect: HelloEffect) {
+    fn read_claims(&mut self, hello: &Hello, effect: HelloEffect, was_late: bool) {
         self.owners.record_epochs(&hello.part);
-        if effect == HelloEffect::NewState {
+        // The claims of a late speaker have ended no offer of this node.
+        if effect == HelloEffect::NewState || was_late {
             self.compare_claims();
         } else if effect == HelloEffect::NewHealth {
             self.outputs.push_back(Output::Changed);

@@ -10,8 +10,8 @@ use ironlb_model::{Announcement, Eip, TrafficPolicy};
 
 use self::Wait::{AtLeast, Exactly};
 use crate::cluster::Fault::{
-    self, Allocate, Cable, ControlPlane, Cordon, Crash, DeletePod, MovePods, Port, Power, ReplacePods, Router, Share,
-    Start, StartBroken, Starve, Terminate,
+    self, Allocate, Cable, ControlPlane, Cordon, Crash, DeletePod, MovePods, Path, Port, Power, ReplacePods, Router,
+    Share, Start, StartBroken, Starve, Terminate,
 };
 use crate::cluster::{Bug, CLUSTER, Cluster, FRONT};
 use crate::random_faults::{Run, add_router};
@@ -362,4 +362,29 @@ fn a_node_that_has_missed_a_move_takes_the_offer_of_the_new_owner() {
     ];
 
     assert_promise_holds(with_two_lans(3, 1, &eips, &services), steps);
+}
+
+/// n1 has long been without its cluster link, and stops hearing n0. So it claims the vip, and n0 replaces it. Then n0
+/// loses its own cluster link, and offers the vip while the hellos of n1 are late.
+///
+/// The bug: an offer ends only for a claim that is on time, and a hello with the same claims caused no comparison.
+#[test]
+fn an_offer_ends_when_the_hellos_of_a_second_owner_are_on_time_again() {
+    let vip = ip("192.168.9.0");
+    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![0, 2])];
+
+    for seed in 0..16 {
+        let mut cluster = with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services);
+        cluster.node_mut(2).has_front = false;
+        let steps = &[
+            Step { draws: 0, faults: &[], wait: AtLeast(10_000) },
+            Step { draws: 0, faults: &[Cable(1, CLUSTER, false)], wait: Exactly(44_000) },
+            Step { draws: 0, faults: &[Path(FRONT, 0, 1, false)], wait: Exactly(780) },
+            Step { draws: 0, faults: &[Cable(0, CLUSTER, false)], wait: Exactly(160) },
+            Step { draws: 0, faults: &[Cable(1, CLUSTER, true)], wait: Exactly(2420) },
+            Step { draws: 0, faults: &[Path(FRONT, 0, 1, true)], wait: AtLeast(10_000) },
+        ];
+
+        assert_promise_holds(cluster, steps);
+    }
 }
