@@ -186,6 +186,17 @@ impl<'j> Judgment<'j> {
         self.eip_rules.on_same_lan(self.candidates, node, self.vip.address)
     }
 
+    /// True if a node whose routes this node does not know has a usable endpoint. Such a node elects itself.
+    pub(crate) fn may_have_unknown_successor(&self) -> bool {
+        self.nodes_with_endpoint().is_some_and(|nodes| nodes.overlap(&self.eip_rules.unknown).is_some())
+    }
+
+    /// `None` if no candidate has a usable endpoint.
+    fn nodes_with_endpoint(&self) -> Option<&NodeSet> {
+        let (_, nodes) = self.rules.iter().find(|(rule, nodes)| *rule == Rule::Endpoint && !nodes.is_empty())?;
+        Some(nodes)
+    }
+
     /// The Services that the routes of this vip do not serve, if this node is the one that reports them.
     pub(crate) fn unserved_in_bgp(&self, view: &LocalView) -> Vec<WithholdCause> {
         if !self.vip.holders.may_need_different_nodes() {
@@ -206,8 +217,7 @@ impl<'j> Judgment<'j> {
     ///
     /// Nodes with an endpoint come first, because the others can only say that they have none.
     pub(crate) fn nodes_passing_most_rules(&self) -> NodeSet {
-        let with_endpoint = self.rules.iter().find(|(rule, nodes)| *rule == Rule::Endpoint && !nodes.is_empty());
-        let mut nodes = with_endpoint.map_or(&self.candidates.index.all, |(_, nodes)| nodes).clone();
+        let mut nodes = self.nodes_with_endpoint().unwrap_or(&self.candidates.index.all).clone();
         for (_, passing) in &self.rules {
             let Some(remaining) = nodes.overlap(passing) else { break };
             nodes = remaining;

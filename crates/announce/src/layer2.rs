@@ -89,6 +89,8 @@ struct Standing<'a> {
     nearest: Option<NodeSet>,
     /// Set if this node claims the vip when no better node does.
     last_resort: Option<Candidacy>,
+    /// True if this node owns the vip and can elect no successor, but a node with unknown routes may take an offer.
+    offers_to_unknown: bool,
 }
 
 /// The inputs of one decision, and its result so far.
@@ -123,8 +125,14 @@ impl<'a> Round<'a> {
     ///
     /// Also records the vip in the decision if this node may own it only as a last resort.
     fn find_eligible_nodes(&mut self, vip: &'a Vip<'a>) -> (VipCandidates, Standing<'a>) {
-        let mut standing =
-            Standing { vip, refusal: None, is_kept_despite_drain: false, nearest: None, last_resort: None };
+        let mut standing = Standing {
+            vip,
+            refusal: None,
+            is_kept_despite_drain: false,
+            nearest: None,
+            last_resort: None,
+            offers_to_unknown: false,
+        };
         let judgment = match self.judge.judge(vip) {
             Ok(judgment) => judgment,
             // All nodes have this cause.
@@ -139,6 +147,8 @@ impl<'a> Round<'a> {
         standing.refusal = judgment.why_withheld();
         if judgment.nodes.is_empty() {
             standing.nearest = Some(judgment.nodes_passing_most_rules());
+            standing.offers_to_unknown =
+                self.view.owners.get(&vip.address) == Some(&self.view.node) && judgment.may_have_unknown_successor();
         }
         standing.last_resort = last_resort_candidacy(vip, judgment.last_rank, self.view);
         if judgment.last_rank.is_some() {
@@ -174,7 +184,8 @@ impl<'a> Round<'a> {
     ) {
         let vip = standing.vip;
         let elected = winner.and_then(|winner| candidacy(election, winner, self.view, self.candidates));
-        let Some(candidacy) = elected.or(standing.last_resort) else { return };
+        let offer = standing.offers_to_unknown.then_some(Candidacy::HandsOver);
+        let Some(candidacy) = elected.or(offer).or(standing.last_resort) else { return };
         let may_winner_be_late = self.memory.takeover.ends_at().is_some() && winner != self.candidates.own;
         if may_winner_be_late && candidacy != Candidacy::HandsOver {
             return;
@@ -198,7 +209,7 @@ impl<'a> Round<'a> {
 
     /// Records the vip as owned or withheld, and the cause if this node must report it.
     fn own_or_withhold(&mut self, standing: Standing<'_>, winner: Option<usize>, interface: Option<&InterfaceName>) {
-        let Standing { vip, refusal, is_kept_despite_drain, nearest, .. } = standing;
+        let Standing { vip, refusal, is_kept_despite_drain, nearest, offers_to_unknown, .. } = standing;
         let is_elected = winner.is_some() && winner == self.candidates.own;
 
         // One node reports on each vip: the winner, or else one of the nodes that pass the most rules.
@@ -215,7 +226,7 @@ impl<'a> Round<'a> {
         }
 
         // An owner answers until the winner has claimed the vip.
-        if is_elected || (winner.is_some() && self.memory.answering.contains_key(&vip.address)) {
+        if is_elected || offers_to_unknown || (winner.is_some() && self.memory.answering.contains_key(&vip.address)) {
             let causes = without_pod_on(&self.view.node, vip, is_elected);
             self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));
         }

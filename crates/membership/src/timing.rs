@@ -164,9 +164,9 @@ pub(crate) const OFFER_CANDIDATE_DELAY: Duration = Duration::from_millis(500);
 pub(crate) const LAST_RESORT_DELAY: Duration = Duration::from_secs(2);
 
 /// The wait before a node claims a vip that its owner has withdrawn without an offer. The owner knows a change, for
-/// example a deleted Service, that this node does not know yet. Chosen: after an outage of the API server, a node lists
-/// the objects again within 10 s, or later on a busy machine.
-pub(crate) const WITHDRAWN_VIP_DELAY: Duration = Duration::from_secs(20);
+/// example a deleted Service, that this node does not know yet. Chosen: a working watch has caught up by then. A longer
+/// wait would be an outage whenever the owner is the one that is wrong.
+pub(crate) const WITHDRAWN_VIP_DELAY: Duration = Duration::from_secs(2);
 
 /// A speaker that starts claims nothing for this long. By then it has heard the claims of all others.
 pub(crate) const STARTUP_TIME: Duration = Duration::from_secs(1);

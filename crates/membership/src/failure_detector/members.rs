@@ -492,7 +492,7 @@ impl Members {
     /// True if an offer of this node may never reach the next owner.
     ///
     /// [`Members::cannot_rely_on_hellos`] alone is also true while the only other speaker pauses. That speaker reads
-    /// the offer when it runs again, but it would wait 20 s after a withdrawal.
+    /// the offer when it runs again, but it would wait 2 s after a withdrawal.
     #[must_use]
     pub fn may_miss_offers(&self) -> bool {
         self.cannot_rely_on_hellos() && (self.lacks_common_key || self.reachable().next().is_none())

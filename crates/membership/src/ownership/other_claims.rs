@@ -20,14 +20,6 @@ pub(crate) fn valid(members: &Members) -> impl Iterator<Item = (&NodeName, IpAdd
     })
 }
 
-/// Each vip that another node offers and still answers for, with that node.
-pub(crate) fn offers(members: &Members) -> impl Iterator<Item = (&NodeName, IpAddr)> {
-    members.iter().filter(|member| member.is_answering(members.awake())).flat_map(|member| {
-        let offered = member.claims().iter().filter(|(_, claim)| claim.is_offered);
-        offered.map(|(vip, _)| (member.node(), *vip))
-    })
-}
-
 /// The nodes that offer this vip and still answer for it, each with the epoch of its claim.
 ///
 /// Call it only for a vip without an owner, because it takes each claim for an offer.

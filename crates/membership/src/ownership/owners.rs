@@ -31,7 +31,7 @@ pub struct Owners {
     /// Why a vip has no owner.
     causes: BTreeMap<IpAddr, ClaimCause>,
     /// When this node yielded a vip in the last second. If the rival then drops its claim too, both have yielded, and
-    /// the vip must not wait for 20 s like a withdrawn one.
+    /// the vip must not wait like a withdrawn one.
     yielded: BTreeMap<IpAddr, AwakeTime>,
     /// Since when another speaker has a claim that loses to this node's.
     contested: BTreeMap<IpAddr, AwakeTime>,
@@ -225,14 +225,6 @@ impl Owners {
         for (vip, (_, node)) in before.into_iter().filter(|(vip, _)| !self.others.contains_key(vip)) {
             // Two nodes can yield to each other in the same moment. Then no node has withdrawn the vip.
             self.causes.insert(vip, other_claims::why_ended(members, node, vip, self.yielded.contains_key(&vip)));
-        }
-
-        // If this node has missed a move, the vip seems withdrawn by its old owner while the new one offers it.
-        // Do not iterate over `causes` here, because each hello can add entries to it until the next election.
-        for (node, vip) in other_claims::offers(members).filter(|(_, vip)| !self.others.contains_key(vip)) {
-            if let Some(cause @ ClaimCause::Withdrawn(_)) = self.causes.get_mut(&vip) {
-                *cause = ClaimCause::HandedOver(node.clone());
-            }
         }
     }
 

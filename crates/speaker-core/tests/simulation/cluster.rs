@@ -22,7 +22,7 @@ use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output, Speaker
 
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;
-pub(crate) use self::frames::{CLUSTER, FRONT, Lan, gateway, lan_of};
+pub(crate) use self::frames::{CLUSTER, FRONT, Lan, gateway, lan_of, routed_target};
 pub(crate) use self::kubernetes::pod_on;
 pub(crate) use self::router::RESTART_TIME;
 use self::router::Routes;
@@ -737,6 +737,7 @@ impl Cluster {
             reducer: Reducer::default(),
             rules: RulesThread::new(self.draining),
             facts: LocalFacts {
+                can_reach: [CLUSTER, FRONT].map(|lan| (routed_target(lan), interface_name(lan))).into(),
                 gateways: self.default_gateways.clone(),
                 forwards: IpFamily::ALL.into(),
                 // The program reads these while its first rules are pending.

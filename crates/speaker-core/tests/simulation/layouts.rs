@@ -1,10 +1,11 @@
-//! Layouts that differ from three nodes in one subnet: two speakers, and a LAN on which no node has a subnet.
+//! Layouts that differ from three nodes in one subnet: two speakers, a routed `can_reach`, and a LAN on which no node
+//! has a subnet.
 
 use std::collections::BTreeSet;
 
-use ironlb_model::{LanReport, NodeName, TrafficPolicy};
+use ironlb_model::{InterfaceChoice, LanReport, NodeName, TrafficPolicy};
 
-use crate::cluster::{Bug, Cluster, FRONT, Fault};
+use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, routed_target};
 use crate::refresh::{CORRECTED, on_second_lan, refreshing_nodes};
 use crate::{WIRE, judge, measure, site};
 
@@ -43,6 +44,51 @@ fn owner_answers_until_a_paused_speaker_takes_the_vip() {
             judge(&mut cluster, 0.0, WIRE).unwrap();
         }
     }
+}
+
+fn with_routed_can_reach(nodes: u32, seed: u64) -> Cluster {
+    let mut cluster = with_local_service(nodes, seed);
+    let interface = InterfaceChoice::CanReach(routed_target(CLUSTER));
+    cluster.edit(100, |site| site::edit_eip(site, |eip| eip.interface = interface));
+    cluster.run(1000);
+    cluster
+}
+
+#[test]
+fn rollout_with_a_routed_can_reach_has_no_gap() {
+    for nodes in [2, 3] {
+        for seed in 0..10 {
+            let mut cluster = with_routed_can_reach(nodes, seed);
+
+            cluster.fault(Fault::ReplacePods(site::vip(0), (1..nodes).collect()));
+            cluster.run(4000);
+
+            assert!(!owners(&cluster).contains(&site::node_name(0)), "{nodes} nodes, seed {seed}");
+            judge(&mut cluster, 0.0, WIRE).unwrap();
+        }
+    }
+}
+
+#[test]
+fn owner_with_a_routed_can_reach_stops_if_no_node_has_a_pod() {
+    let mut cluster = with_routed_can_reach(2, 1);
+
+    cluster.fault(Fault::MovePods(site::vip(0), Vec::new()));
+    cluster.run(1000);
+
+    assert_eq!(owners(&cluster), [].into());
+}
+
+#[test]
+fn owner_with_a_routed_can_reach_reports_that_no_node_takes_its_offer() {
+    let mut cluster = with_routed_can_reach(2, 1);
+    cluster.fault(Fault::Stop(1, true));
+
+    move_pod_to_node_1(&mut cluster);
+    cluster.run(1000);
+
+    let withheld = &cluster.decision(0).report.shared.withheld;
+    assert!(withheld.iter().any(|one| one.service.is_some()), "no Service is named as unserved: {withheld:?}");
 }
 
 /// A new speaker has heard no other one yet, which does not show that hellos are dropped.

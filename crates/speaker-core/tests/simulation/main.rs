@@ -260,7 +260,7 @@ fn only_owners_write_their_summaries() {
         Fault::Allocate(new, TrafficPolicy::Cluster, vec![0, 1]),
         Fault::MovePods(new, Vec::new()),
         Fault::MovePods(new, vec![0, 1]),
-        Fault::Delete(0),
+        Fault::Delete(0, 1000),
     ] {
         cluster.summary_writes = 0;
         cluster.fault(fault.clone());
@@ -468,14 +468,15 @@ fn planned(seed: u64, bug: Bug) -> Verdict {
     Ok(())
 }
 
-/// A Service is deleted. The other nodes learn of it later than the owner, and none of them answers.
+/// A Service is deleted, and the watches lag by up to 15 s. A node can answer until it has caught up, and then stops.
 fn deleted(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
-    let (vip, before) = (cluster.vips[0], cluster.owners());
-    cluster.fault_after(0, Fault::Delete(0));
-    cluster.run(22_000);
-    let is_new_owner = |(_, moved, node): &(u64, IpAddr, NodeName)| *moved == vip && !before[&vip].contains(node);
-    if cluster.watcher.moves.iter().any(is_new_owner) || !cluster.owners()[&vip].is_empty() {
+    let vip = cluster.vips[0];
+    cluster.fault_after(0, Fault::Delete(0, 15_000));
+    cluster.run(15_100);
+    measure(&mut cluster);
+    cluster.run(7000);
+    if cluster.watcher.moves.iter().any(|(_, answered, _)| *answered == vip) {
         return fail(&cluster, &format!("a node answers for {vip} after its Service was deleted"));
     }
     Ok(())

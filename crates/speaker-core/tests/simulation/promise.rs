@@ -15,7 +15,7 @@ const AT_ONCE: u64 = 6_000;
 const UNHEARD: u64 = 12_000;
 /// An owner finds that its link is lossy.
 const LOSSY: u64 = 30_000;
-/// A speaker notices that it has no API server, or a node waits before it claims a withdrawn vip.
+/// A speaker notices that it has no API server.
 const NOTICED: u64 = 25_000;
 /// An upgrade with a router that does not answer.
 const UPGRADE: u64 = 30_000;
@@ -104,21 +104,11 @@ fn outer_lan(cluster: &Cluster, node: u32) -> Lan {
     if cluster.node(node).has_front { FRONT } else { CLUSTER }
 }
 
-/// True if all speakers run and all their frames pass. A speaker may pause for less than 2 s at a time.
-pub(crate) fn has_only_short_pauses(cluster: &Cluster) -> bool {
-    let is_wired = |node, lan| cluster.connects(lan, node, GATEWAY) && !cluster.lan(lan).loses_frames_of(node);
-    let is_up = |node| is_wired(node, CLUSTER) && is_wired(node, outer_lan(cluster, node));
-    cluster.all().all(|node| is_up(node) && has_speaker_between_pauses(cluster, node))
-}
-
 /// True if a speaker of this node runs and can decide.
 fn has_speaker(cluster: &Cluster, node: u32) -> bool {
-    !cluster.node(node).is_starved && has_speaker_between_pauses(cluster, node)
-}
-
-fn has_speaker_between_pauses(cluster: &Cluster, node: u32) -> bool {
     let all: Vec<_> = cluster.running(node).into_iter().map(|pid| &cluster.processes[pid]).collect();
-    let is_stuck = cluster.is_paused(node) || all.iter().any(|process| !process.works());
+    let is_stuck =
+        cluster.node(node).is_starved || cluster.is_paused(node) || all.iter().any(|process| !process.works());
     !is_stuck && all.iter().any(|process| process.can_decide(cluster.now) && !process.is_terminated)
 }
 
@@ -181,8 +171,6 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
         let has_old_objects = cluster.all().any(is_behind);
         let limit = if has_old_objects {
             CUT_OFF
-        } else if past.had_old_objects {
-            NOTICED
         } else if past.had_mute_node[lan] || cluster.all().any(|node| cluster.lan(lan).is_lossy(node)) {
             UNHEARD
         } else {

@@ -15,7 +15,7 @@ use proptest::prelude::*;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME, gateway};
 use crate::pod_failover::RETURNED;
-use crate::promise::{Past, breaches, has_only_short_pauses, later_service};
+use crate::promise::{Past, breaches, later_service};
 use crate::random::Random;
 use crate::refresh::CORRECTED;
 use crate::{Verdict, config, site};
@@ -28,10 +28,6 @@ const QUIET: u64 = 180_000;
 
 /// The time between two checks, in milliseconds.
 const STEP: u64 = 250;
-
-/// After a fault or a change, all speakers hear each other and know the objects within this many milliseconds. Chosen:
-/// the start of a speaker, and two short pauses.
-const SETTLED: u64 = 5000;
 
 /// The numbers in [`any_fault`] of a pod that moves, and of short pauses.
 const POD_MOVES: u64 = 18;
@@ -201,8 +197,6 @@ pub(crate) struct Run {
     /// The last times at which a speaker had old objects, and at which the API server was down.
     old_objects_at: Option<u64>,
     outage_at: Option<u64>,
-    /// The last time of a change, or of a fault other than short pauses.
-    disturbed_at: u64,
     /// For each LAN: the last repair of a port that could only receive, of a one-way cut, or of a lossy link.
     unmuted_at: [Option<u64>; 2],
     /// The last start of a node or a speaker.
@@ -219,7 +213,6 @@ impl Run {
             open: BTreeMap::new(),
             old_objects_at: None,
             outage_at: None,
-            disturbed_at: 0,
             unmuted_at: [None; 2],
             started_at: None,
             lost_frames_at: BTreeMap::new(),
@@ -237,9 +230,6 @@ impl Run {
             let is_stuck = cluster.processes.iter().any(|process| process.is_running && !process.works());
             self.old_objects_at = (is_stuck || cluster.all().any(is_behind)).then_some(now).or(self.old_objects_at);
             self.outage_at = (!cluster.has_api_server).then_some(now).or(self.outage_at);
-            if !has_only_short_pauses(cluster) {
-                self.disturbed_at = now;
-            }
             let loses_frames = |node: &u32| [CLUSTER, FRONT].iter().any(|lan| cluster.lan(*lan).loses_frames_of(*node));
             self.lost_frames_at.extend(cluster.all().filter(loses_frames).map(|node| (node, now)));
             // A node whose losses begin beside another bad link suspects a flood for as long as they last.
@@ -268,21 +258,6 @@ impl Run {
 
     pub(crate) fn inject(&mut self, fault: Fault) {
         let now = self.cluster.millis();
-        // Speakers learn of a change at different times. But in a settled cluster, the owner offers its vip to the node
-        // of the new pod.
-        let is_change = match fault {
-            Fault::Allocate(..) => true,
-            Fault::MovePods(..) | Fault::ReplacePods(..) | Fault::Share(..) => now < self.disturbed_at + SETTLED,
-            _ => false,
-        };
-        if !matches!(fault, Fault::Starve(..)) {
-            self.disturbed_at = now;
-        }
-        // The wait after a withdrawal counts only the time in which a speaker runs.
-        let resumes_wait = matches!(fault, Fault::Starve(_, false)) && self.old_objects_at.is_some();
-        if is_change || resumes_wait {
-            self.old_objects_at = Some(now);
-        }
         let unmuted = match fault {
             Fault::Port { node, lan, sends: true, .. } if self.cluster.lan(lan).only_receives(node) => Some(lan),
             Fault::Path(lan, _, _, true) | Fault::Loss(_, lan, 0) => Some(lan),
@@ -330,8 +305,8 @@ impl Run {
     }
 
     /// The kinds of faults of one run. A run with few kinds combines these kinds more often.
-    fn draw_kinds(&mut self, layout: Layout, is_calm: bool) -> Vec<u64> {
-        let count = if is_calm { 0 } else { self.cluster.random.one_of(&[3, 5, 10, 40]) };
+    fn draw_kinds(&mut self, layout: Layout) -> Vec<u64> {
+        let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
         let mut kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 21)).collect();
         if layout != Layout::Any {
             kinds.extend([POD_MOVES, POD_MOVES, SHORT_PAUSES]);
@@ -341,18 +316,13 @@ impl Run {
 
     fn run(&mut self, layout: Layout) -> Verdict {
         self.wait(4000, true)?;
-        // Any other fault, and a change soon after another, would excuse the wait for a withdrawn vip.
-        let is_calm = layout != Layout::Any && self.cluster.random.one_in(2);
-        let kinds = self.draw_kinds(layout, is_calm);
+        let kinds = self.draw_kinds(layout);
         let mut left = FAULTS;
         while left > 0 || !self.repairs.is_empty() {
             // A rule that waits for an event, or counts from the last decision, fails only after a long time without
             // one.
             if self.cluster.random.one_in(FAULTS as u64 * 2) {
                 self.wait(QUIET, true)?;
-            }
-            if is_calm {
-                self.wait(SETTLED, true)?;
             }
             let open = self.repairs.len() as u64;
             if left == 0 || self.cluster.random.between(1, 6) <= open {

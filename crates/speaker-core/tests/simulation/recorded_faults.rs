@@ -345,7 +345,7 @@ fn an_upgrade_moves_no_shared_vip_after_the_speaker_of_the_common_node_has_left(
 /// While n2 cannot receive on the LAN of the vip, the vip moves from n0 to n1, and then its pod moves to n2. n1 offers
 /// the vip at once, because it hears n2 on the other LAN.
 ///
-/// The bug: after the repair, n2 saw only that n0 had dropped its claim. So it waited for 20 s, as for a withdrawn vip.
+/// The bug: after the repair, n2 saw only that n0 had dropped its claim. The wait for a withdrawn vip was 20 s then.
 #[test]
 fn a_node_that_has_missed_a_move_takes_the_offer_of_the_new_owner() {
     let vip = ip("192.168.9.0");

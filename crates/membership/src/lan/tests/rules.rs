@@ -117,6 +117,20 @@ fn a_failover_needs_no_probe_even_if_the_snapshot_still_shows_the_vip_as_new() {
 }
 
 #[test]
+fn the_second_candidate_claims_a_withdrawn_vip_after_2150_ms() {
+    let mut lan = candidate();
+    lan.elect(lan.now, election(Candidacy::Candidate { rank: 1 }), |_| true);
+    run(&mut lan, PAST_THE_START, &[claim_of("n2", Epoch(1))]);
+    let withdrawal = [Hello { part: Part { generation: 1, count: 1, ..Part::default() }, ..hello_of("n2") }];
+
+    run(&mut lan, 2140, &withdrawal);
+    assert!(!lan.owners().is_own(VIP));
+
+    run(&mut lan, 40, &withdrawal);
+    assert!(lan.owners().is_own(VIP));
+}
+
+#[test]
 fn the_second_candidate_waits_500_ms_before_it_replaces_a_stale_owner() {
     let mut lan = candidate();
     let stale_owner = [claim_of("n2", Epoch(1))];

@@ -45,8 +45,8 @@ pub(crate) enum Fault {
     Terminate(u32),
     /// The pod of this process is deleted.
     DeletePod(Pid),
-    /// The Service of the `n`th vip is deleted.
-    Delete(u32),
+    /// The Service of the `n`th vip is deleted. The watches lag by up to these milliseconds.
+    Delete(u32, u64),
     /// All Eips and Services are deleted.
     DeleteAll,
     /// A new Service with pods on these nodes gets the vip. The Service that had it is deleted.
@@ -201,8 +201,8 @@ impl Cluster {
                 let pod = self.processes[pid].pod;
                 self.delete_pods(|process| process.pod == pod);
             }
-            Fault::Delete(n) => {
-                self.edit(15_000, |site| _ = site.services.remove(&ServiceId::new("default", &format!("s{n}"))))
+            Fault::Delete(n, lag) => {
+                self.edit(lag, |site| _ = site.services.remove(&ServiceId::new("default", &format!("s{n}"))))
             }
             Fault::DeleteAll => self.edit(10, |site| (site.eips, site.services) = Default::default()),
             Fault::Allocate(vip, traffic_policy, pods) => {

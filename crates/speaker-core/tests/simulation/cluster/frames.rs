@@ -39,6 +39,11 @@ pub(crate) fn gateway(lan: Lan) -> IpAddr {
     [[10, 254, 0, 1], [192, 168, 0, 254]][lan].into()
 }
 
+/// A target for `can_reach` behind the gateway of this LAN. No speaker knows the routes of other nodes to it.
+pub(crate) fn routed_target(lan: Lan) -> IpAddr {
+    [[198, 51, 100, 1], [203, 0, 113, 1]][lan].into()
+}
+
 pub(super) fn address(node: u32, lan: Lan) -> IpAddr {
     if lan == CLUSTER { site::node_address(node) } else { (0xc0a8_0001 + node).to_be_bytes().into() }
 }
