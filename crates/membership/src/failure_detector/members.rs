@@ -525,14 +525,6 @@ impl Members {
         bad.map(|member| (member.node(), member.link()))
     }
 
-    /// The nodes that were heard on this LAN, and are dead or deaf here now. None if hellos cannot show that.
-    pub fn failed(&self) -> impl Iterator<Item = &NodeName> {
-        let lacks_hellos = self.cannot_rely_on_hellos();
-        let not_ready =
-            self.all.values().filter(move |member| !lacks_hellos && member.was_ever_heard() && !member.is_ready());
-        not_ready.map(|member| member.node()).filter(|node| !self.interfaces_of(node).any(Member::is_ready))
-    }
-
     /// True if most other nodes have a bad link, and at least three. The fault is then in the LAN, and a few links look
     /// good only by chance.
     pub(crate) fn are_most_links_bad(&self) -> bool {

@@ -9,7 +9,6 @@ use ironlb_model::{Health, InterfaceName, Interfaces, LinkQuality, NodeName, Pre
 use ironlb_nftables_rules::LostNodes;
 
 use super::Speaker;
-use super::presence::Presence;
 use crate::LocalFacts;
 
 impl Speaker {
@@ -36,7 +35,7 @@ impl Speaker {
             gateways,
             default_next_hops: self.facts.default_next_hops.clone(),
             faults: self.unhealthy_nodes(),
-            bad_links: self.bad_links(&candidates, snapshot),
+            bad_links: self.bad_links(&candidates),
             candidates,
             current_since: self.current_since,
             lans: self.lans.iter().map(|(name, lan)| (name.clone(), lan.addresses().collect())).collect(),
@@ -93,18 +92,11 @@ impl Speaker {
             .collect()
     }
 
-    fn bad_links(
-        &self,
-        candidates: &BTreeSet<NodeName>,
-        snapshot: &Snapshot,
-    ) -> BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> {
+    fn bad_links(&self, candidates: &BTreeSet<NodeName>) -> BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> {
         let mut by_lan: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>> = BTreeMap::new();
         for (interface, lan) in &self.lans {
-            // A node stays a candidate while it works on another LAN, or until the report of its last speaker expires.
-            // But it would never take an offer on this LAN.
-            let absent =
-                self.absent_from(interface, lan, snapshot).into_iter().filter(|node| candidates.contains(*node));
-            let others = lan.members().bad_links().chain(absent.map(|node| (node, LinkQuality::Lossy)));
+            let unheard = self.unheard_on(lan, candidates).into_iter().map(|node| (node, LinkQuality::Lossy));
+            let others = lan.members().bad_links().chain(unheard);
             for (node, quality) in others.chain([(&self.config.node, lan.link_quality())]) {
                 if quality != LinkQuality::Good {
                     by_lan.entry(interface.clone()).or_default().insert(node.clone(), quality);
@@ -114,26 +106,17 @@ impl Speaker {
         by_lan
     }
 
-    /// The nodes whose speakers have failed on this LAN, or take no part in it. Empty if hellos cannot show that.
-    fn absent_from<'a>(
-        &'a self,
-        interface: &'a InterfaceName,
-        lan: &'a Lan,
-        snapshot: &'a Snapshot,
-    ) -> BTreeSet<&'a NodeName> {
-        let mut absent: BTreeSet<&NodeName> = lan.members().failed().collect();
-        if !lan.members().cannot_rely_on_hellos() {
-            // The reports count too, because this speaker may have started after the other one left.
-            let outside =
-                self.speakers_on(interface, snapshot).filter(|(_, presence)| *presence == Presence::OnlyInSubnet);
-            absent.extend(outside.map(|(other, _)| &other.node));
+    /// The other candidates that are not ready on this LAN. Empty if hellos cannot show that.
+    ///
+    /// A node stays a candidate while it works on another LAN, or until the report of its last speaker expires. But it
+    /// would never take an offer on this LAN. That also holds in this speaker's first second, because a third node would
+    /// take such an offer, and so an upgrade would move the vip.
+    fn unheard_on<'a>(&self, lan: &Lan, candidates: &'a BTreeSet<NodeName>) -> Vec<&'a NodeName> {
+        if lan.members().cannot_rely_on_hellos() {
+            return Vec::new();
         }
-
-        // A hello is newer than a report.
-        for (node, _) in lan.members().ready() {
-            absent.remove(node);
-        }
-        absent
+        let ready: BTreeSet<&NodeName> = lan.members().ready().map(|(node, _)| node).collect();
+        candidates.iter().filter(|node| **node != self.config.node && !ready.contains(node)).collect()
     }
 
     /// The other nodes whose speakers are ready on a LAN of this node. A node may appear for each LAN.

@@ -6,14 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Announcement, Eip, TrafficPolicy};
+use ironlb_model::{Announcement, Eip, InterfaceChoice, TrafficPolicy};
 
 use self::Wait::{AtLeast, Exactly};
 use crate::cluster::Fault::{
     self, Allocate, Cable, ControlPlane, Cordon, Crash, DeletePod, MovePods, Path, Port, Power, ReplacePods, Router,
     Share, Start, StartBroken, Starve, Terminate,
 };
-use crate::cluster::{Bug, CLUSTER, Cluster, FRONT};
+use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, gateway};
 use crate::random_faults::{Run, add_router};
 use crate::site::{eip, ip, site};
 
@@ -330,16 +330,45 @@ fn a_shared_vip_is_not_offered_to_a_speaker_that_has_left() {
 fn an_upgrade_moves_no_shared_vip_after_the_speaker_of_the_common_node_has_left() {
     let vip = ip("192.168.9.0");
     let services = [Allocate(vip, TrafficPolicy::Cluster, vec![1, 2]), Share(vip, vec![0])];
-    let mut cluster = with_two_lans(3, 1, &[eip("front", "192.168.9.0/30")], &services);
-    cluster.run(10_000);
-    cluster.fault(Terminate(0));
-    cluster.run(5000);
-    let owner = cluster.answering(FRONT, vip).next().unwrap();
+    let interface = InterfaceChoice::Named("eth1".into());
+    let eips = [Eip { interface, gateways: vec![gateway(FRONT)], ..eip("front", "192.168.9.0/30") }];
 
-    cluster.fault(Start(owner));
-    cluster.run(5000);
+    for has_subnet in [true, false] {
+        let mut cluster = with_two_lans(3, 1, &eips, &services);
+        cluster.has_front_subnet = has_subnet;
+        cluster.run(10_000);
+        cluster.fault(Terminate(0));
+        cluster.run(5000);
+        let owner = cluster.answering(FRONT, vip).next().unwrap();
 
-    assert_eq!(Vec::from_iter(cluster.answering(FRONT, vip)), [owner]);
+        cluster.fault(Start(owner));
+        cluster.run(5000);
+
+        assert_eq!(Vec::from_iter(cluster.answering(FRONT, vip)), [owner], "subnet: {has_subnet}");
+    }
+}
+
+/// Only n2 has the pods of both Services, and it works only on the other LAN.
+///
+/// The bug: speakers that started later had never heard n2 on the LAN of the vip, so they kept the vip for n2.
+#[test]
+fn new_speakers_replace_an_owner_after_the_common_node_has_failed_on_one_lan() {
+    let vip = ip("192.168.9.0");
+    let eips = [eip("cluster", "10.0.0.0/30"), eip("front", "192.168.9.0/30")];
+    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![2]), Share(vip, vec![2])];
+    let dead_port = |node, lan| [Port { node, lan, sends: false, receives: false }];
+
+    // Either node may be elected, so each is cut off in turn.
+    for node in [0, 1] {
+        let steps = &[
+            Step { draws: 0, faults: &[], wait: AtLeast(10_000) },
+            Step { draws: 0, faults: &dead_port(2, FRONT), wait: AtLeast(5000) },
+            Step { draws: 0, faults: &[Start(0), Start(1)], wait: AtLeast(5000) },
+            Step { draws: 0, faults: &dead_port(node, CLUSTER), wait: AtLeast(70_000) },
+        ];
+
+        assert_promise_holds(with_two_lans(3, 1, &eips, &services), steps);
+    }
 }
 
 /// While n2 cannot receive on the LAN of the vip, the vip moves from n0 to n1, and then its pod moves to n2. n1 offers
