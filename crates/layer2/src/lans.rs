@@ -209,6 +209,12 @@ impl Lans {
         }
     }
 
+    /// True in the pause after a full batch, in which frames stay in the sockets.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        self.pause.is_some()
+    }
+
     /// Takes all frames that wait, also if they fill several batches. Only a flood leaves some unread.
     pub async fn waiting(&mut self) -> Vec<Heard> {
         let mut frames = Vec::new();

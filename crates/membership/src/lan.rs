@@ -29,7 +29,8 @@ use crate::wire::observation::MemberId;
 /// Call any method when something happens, and [`Lan::handle_timeout`] at the time that [`Lan::poll_timeout`] returns.
 /// After each call, do what [`Lan::poll_output`] returns until it returns `None`. `now` never goes back.
 ///
-/// Pass all frames that are waiting before you call [`Lan::handle_timeout`] or apply [`Lan::valid_until`].
+/// [`Lan::hear`] and [`Lan::hear_host`] only store what a frame says, and make the timeout due. So pass the waiting
+/// frames first: [`Lan::handle_timeout`] then acts once for all of them.
 #[derive(Debug, Clone)]
 pub struct Lan {
     now: Timestamp,
@@ -49,8 +50,11 @@ pub struct Lan {
     /// When hellos begin to arrive, one speaker is heard before the others. So this node claims nothing before this
     /// time.
     hears_all_at: Timestamp,
-    /// True from a short pause until the next [`Lan::handle_timeout`]. Frames are waiting, so silence proves nothing.
+    /// True from a frame or a short pause until the next [`Lan::handle_timeout`]. No step runs meanwhile, because a
+    /// waiting frame may show that a silent node is alive, or that a vip has an owner.
     has_backlog: bool,
+    /// True if a hello has changed a member since the last comparison of the claims.
+    needs_comparison: bool,
     /// Set by [`Lan::leave`]. At this time, this node withdraws the vips that it still owns.
     leaves_at: Option<Timestamp>,
     is_needed: bool,
@@ -78,6 +82,7 @@ impl Lan {
             listens_until: now,
             hears_all_at: now,
             has_backlog: false,
+            needs_comparison: false,
             leaves_at: None,
             is_needed: true,
             outputs: VecDeque::new(),
@@ -166,7 +171,11 @@ impl Lan {
         self.prober.hear(address, host, is_node);
         self.members.hear_host(address);
         self.own_link.hear(address, host);
-        self.run_due_steps();
+    }
+
+    /// Notes whether the caller had to leave frames in its sockets. While it does, each death is found 2 s later.
+    pub fn set_unread_frames(&mut self, has_unread_frames: bool) {
+        self.members.set_unread_frames(has_unread_frames);
     }
 
     /// Another node announces a vip of this node.
@@ -205,6 +214,9 @@ impl Lan {
     pub fn handle_timeout(&mut self, now: Timestamp) {
         self.advance_time(now);
         self.has_backlog = false;
+        if self.needs_comparison {
+            self.compare_claims();
+        }
         self.run_due_steps();
     }
 }
@@ -316,7 +328,7 @@ impl Lan {
     }
 }
 
-/// The steps around each input: `advance_time` before it, and `run_due_steps` after it.
+/// The steps around each input: `advance_time` before it, and `run_due_steps` after it unless it is a frame.
 impl Lan {
     /// Advances both clocks, and notices a pause of this process. A call that is much later than planned adds only
     /// [`LONGEST_CALL_DELAY`] of its delay to the awake time (rule 2).
@@ -351,13 +363,17 @@ impl Lan {
     }
 
     fn run_due_steps(&mut self) {
+        if self.has_backlog {
+            return;
+        }
         if self.leaves_at.is_some_and(|at| at <= self.now) {
             self.owners.withdraw_all(&mut self.outputs);
         }
-        if self.link.is_up && !self.has_backlog {
+        if self.link.is_up {
             self.test_own_link();
             self.review_members();
             self.owners.yield_after_wait(&self.members, &mut self.outputs);
+            self.await_rivals();
             self.claim_free_vips();
             self.claimer.probe_conflicts(&mut self.prober, &mut self.outputs);
             self.run_answer_check();
@@ -418,6 +434,9 @@ impl Lan {
     /// The first step for each frame: it shows that this node hears a host, and is no longer deaf.
     fn hear_any(&mut self, now: Timestamp) {
         self.advance_time(now);
+        self.has_backlog = true;
+        self.time_to_next_call = Duration::ZERO;
+
         if self.members.has_lost_all_hosts(&self.prober) {
             // Other nodes may have taken the vips.
             self.listens_until = self.now + self.members.timing().silence_timeout();
@@ -447,6 +466,7 @@ impl Lan {
 
     /// Finds the owners and the free vips again, after a change of the members or of their claims.
     fn compare_claims(&mut self) {
+        self.needs_comparison = false;
         self.owners.compare(&self.members, &mut self.outputs);
         // The owner has probed the vip before its claim.
         let claimed = self.claimer.end_conflicts(&mut self.prober, |vip| self.owners.other_owner(*vip).is_some());

@@ -23,8 +23,8 @@ const UNICAST_BURST_TIME: Duration = Duration::from_millis(30);
 /// Observations about further speakers cause no request, so that a host with the key cannot fill the memory.
 const MAX_AWAITED: usize = 2_000;
 
-/// Why this node wants a hello of a speaker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Why this node wants a hello of a speaker. Of two needs, the first one here takes precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Need {
     /// The speaker may have claims that this node does not know. So this node claims nothing meanwhile.
     UnknownClaims,
@@ -68,7 +68,7 @@ impl Requests {
     pub(crate) fn await_hello(&mut self, speaker: Observation, need: Need, now: AwakeTime) {
         let until = now + REPLY_TIMEOUT;
         if let Some(awaited) = self.awaited.get_mut(&speaker.member) {
-            *awaited = Awaited { speaker, need, until, ..*awaited };
+            *awaited = Awaited { speaker, need: need.min(awaited.need), until, ..*awaited };
         } else if self.awaited.len() < MAX_AWAITED {
             let awaited = Awaited { speaker, need, since: now, until, next_at: now + SHORTEST_REQUEST_PAUSE };
             self.awaited.insert(speaker.member, awaited);

@@ -201,10 +201,20 @@ impl Speaker {
         self.advance_lifecycle();
     }
 
+    /// See [`Lan::set_unread_frames`].
+    pub fn set_unread_frames(&mut self, has_unread_frames: bool) {
+        self.lans.values_mut().for_each(|lan| lan.set_unread_frames(has_unread_frames));
+    }
+
     /// Does what is due.
     pub fn handle_timeout(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
-        self.lans.values_mut().for_each(|lan| lan.handle_timeout(self.now));
+        for lan in self.lans.values_mut() {
+            // Each frame causes a timeout, which must not cost a step on every other LAN.
+            if lan.poll_timeout().is_none_or(|at| at <= self.now) {
+                lan.handle_timeout(self.now);
+            }
+        }
         self.drain_lan_outputs();
         self.find_missing_hellos();
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
@@ -21,6 +22,10 @@ use crate::metrics::SpeakerMetrics;
 use crate::node_lock::{NodeLock, Request, Taken};
 use crate::state_directory::{CLAIMS, KEYS, StateDirectory};
 use crate::worker::Job;
+
+/// The longest time for which the loop reads frames before it sends. Chosen: a hello that is this late still comes
+/// before the answers end, also with the shortest interval.
+const LONGEST_READ: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub(crate) struct Context {
@@ -123,11 +128,15 @@ impl Loop {
     fn handle_due_timeout(&mut self) {
         // On a busy node, frames wait. They come first, because they may show that a silent node is alive, or that a
         // vip has an owner.
-        while let Some(heard) = self.lans.heard_already() {
+        let read_until = clock::now() + LONGEST_READ;
+        while clock::now() < read_until
+            && let Some(heard) = self.lans.heard_already()
+        {
             self.hear(heard);
         }
 
         let now = clock::now();
+        self.context.machine.set_unread_frames(now >= read_until || self.lans.is_paused());
         if self.context.machine.poll_timeout().is_some_and(|at| at <= now) {
             self.context.machine.handle_timeout(now);
         }

@@ -1,4 +1,5 @@
-//! Three speakers with 5,000 announced Services: a first start, a restart of all, a death, and a cordon.
+//! Three speakers with 5,000 announced Services: a first start, a restart of all, a death, and a cordon. In Layer 2,
+//! the node that then owns all addresses is drained too.
 //!
 //! `cargo bench -p ironlb-bench --bench many_services -- layer2`, as root; or with `bgp`. A second argument changes the
 //! number of Services.
@@ -6,7 +7,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ironlb_bench::{Incident, ManyNodes, Process, figure, row};
 use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
 
@@ -42,6 +43,9 @@ async fn measure(sandbox: &Sandbox, protocol: String, services: u16) -> Result<b
     run.start("restart of all", 0).await?;
     run.death().await?;
     run.cordon().await?;
+    if run.is_layer2() {
+        run.drain().await?;
+    }
     Ok(run.has_passed)
 }
 
@@ -95,16 +99,43 @@ impl Run {
         let moved = if self.is_layer2() { self.announced().await?[0] } else { 0 };
         let before = self.cluster.costs().await?;
         self.cluster.site.server.kubectl(&["cordon", "n1"])?;
-        wait_for(PATIENCE, "n1 to announce nothing", || async {
-            tokio::time::sleep(Duration::from_millis(500)).await;
-            Ok((self.announced().await?[0] == 0).then_some(()))
-        })
-        .await?;
+        self.wait_until_announces_nothing(1).await?;
 
         self.cluster.wait_for_services("True", self.services.into()).await?;
         let costs = self.cluster.wait_until_quiet().await?.since(&before);
         self.row("cordon: writes of conditions", costs.writes["services"], moved);
         Ok(())
+    }
+
+    /// n2 owns all addresses, as after a cold start. The other nodes get them in many hellos with new claims.
+    async fn drain(&mut self) -> Result<()> {
+        self.cluster.site.server.kubectl(&["uncordon", "n1"])?;
+        self.cluster.site.power_on(3).await?;
+        self.cluster.wait_until_quiet().await?;
+        ensure!(self.announced().await? == [0, self.services.into(), 0], "n2 does not own all addresses");
+        let (deaths, began) = (self.deaths().await?, Instant::now());
+
+        self.cluster.site.server.kubectl(&["annotate", "node/n2", "ironlb.io/drain=true"])?;
+        self.wait_until_announces_nothing(2).await?;
+        self.time("drain: until all have moved", began.elapsed());
+
+        self.cluster.wait_until_quiet().await?;
+        let owned: u64 = self.announced().await?.into_iter().sum();
+        self.row("drain: healthy nodes found dead", self.deaths().await? - deaths, 0);
+        self.row("drain: missing or surplus owners", owned.abs_diff(self.services.into()), 0);
+        self.cluster.wait_for_services("True", self.services.into()).await
+    }
+
+    async fn wait_until_announces_nothing(&self, node: usize) -> Result<()> {
+        wait_for(PATIENCE, &format!("n{node} to announce nothing"), || async {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            Ok((self.announced().await?[node - 1] == 0).then_some(()))
+        })
+        .await
+    }
+
+    async fn deaths(&self) -> Result<u64> {
+        Ok(self.of_each_speaker("ironlb_speaker_membership_notices_total", &["Gone"]).await?.into_iter().sum())
     }
 
     fn is_layer2(&self) -> bool {

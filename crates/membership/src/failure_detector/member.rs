@@ -248,10 +248,10 @@ impl Member {
         self.liveness.probe(awake, KernelTarget { mac: self.mac, addresses: &self.addresses, gateways }, prober)
     }
 
-    /// Declares a suspected speaker dead if the witnesses suffice.
-    pub(crate) fn judge_suspicions(&mut self, awake: AwakeTime, confidence: Confidence) {
+    /// Declares a suspected speaker dead if the witnesses sufficed at `read_until`. Later frames may still be unread.
+    pub(crate) fn judge_suspicions(&mut self, awake: AwakeTime, read_until: AwakeTime, confidence: Confidence) {
         self.liveness.count_witnesses(awake);
-        self.is_gone |= self.liveness.is_dead(awake, confidence);
+        self.is_gone |= self.liveness.is_dead(read_until, confidence);
     }
 
     pub(crate) fn forget_claims(&mut self) {

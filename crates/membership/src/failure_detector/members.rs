@@ -36,6 +36,10 @@ const OVERDUE_AFTER_REQUEST: Duration = Duration::from_millis(500);
 /// This node distrusts its own link for this long after a loss. Chosen: a bad link seldom loses 50 hellos in a row.
 const LINK_DISTRUSTED_FOR: Duration = Duration::from_secs(5);
 
+/// A death is found this much later while frames are unread, because one of them may be the refutation. Chosen: a slow
+/// node has read a full socket by then, and a flood must not prevent a failover.
+const UNREAD_FRAMES_DELAY: Duration = Duration::from_secs(2);
+
 /// The result of [`Members::review`].
 #[derive(Debug, Default)]
 pub(crate) struct Review {
@@ -109,6 +113,7 @@ pub struct Members {
     unreachable: BTreeSet<MemberId>,
     last_death_at: AwakeTime,
 
+    has_unread_frames: bool,
     loses_frames_until: AwakeTime,
     /// The highest own sequence number in an observation that this node is heard, and in a suspicion about it.
     own_last_heard: u64,
@@ -129,6 +134,10 @@ impl Members {
 
     pub(crate) fn set_own_id(&mut self, id: MemberId) {
         self.hash_ring.set_own_id(id);
+    }
+
+    pub(crate) fn set_unread_frames(&mut self, has_unread_frames: bool) {
+        self.has_unread_frames = has_unread_frames;
     }
 
     /// Notes which other speakers should be on this LAN.
@@ -336,11 +345,12 @@ impl Members {
     }
 
     fn find_gone(&mut self, is_link_proven: bool) -> Vec<(MemberId, Notice)> {
+        let read_until = if self.has_unread_frames { self.awake - UNREAD_FRAMES_DELAY } else { self.awake };
         let mut gone = Vec::new();
         for id in std::mem::take(&mut self.suspects) {
             let confidence = self.own_reliability_as_witness(id, is_link_proven);
             let Some(member) = self.all.get_mut(&id).filter(|member| member.is_alive()) else { continue };
-            member.judge_suspicions(self.awake, confidence);
+            member.judge_suspicions(self.awake, read_until, confidence);
 
             if !member.is_alive() {
                 self.last_death_at = self.awake;

@@ -36,12 +36,13 @@ impl Lan {
                 if has_turned_bad {
                     self.own_link.note_bad_link(self.members.awake());
                 }
-                self.read_claims(hello, effect, was_late);
+                self.owners.record_epochs(&hello.part);
+                // The claims of a late speaker have ended no offer of this node.
+                self.needs_comparison |= effect != HelloEffect::SignOfLife || was_late;
                 self.read_observations(id, hello);
                 self.follow_up(sender, hello);
             }
         }
-        self.run_due_steps();
     }
 
     /// Asks all speakers for their claims, because this node may have missed a triggered update.
@@ -50,16 +51,6 @@ impl Lan {
         self.hears_all_at = self.now + self.members.timing().listen_time();
         for speaker in self.members.expect_replies() {
             self.requests.await_hello(speaker, Need::UnknownClaims, self.members.awake());
-        }
-    }
-
-    fn read_claims(&mut self, hello: &Hello, effect: HelloEffect, was_late: bool) {
-        self.owners.record_epochs(&hello.part);
-        // The claims of a late speaker have ended no offer of this node.
-        if effect == HelloEffect::NewState || was_late {
-            self.compare_claims();
-        } else if effect == HelloEffect::NewHealth {
-            self.outputs.push_back(Output::Changed);
         }
     }
 
@@ -115,8 +106,17 @@ impl Lan {
         self.requests.stop_awaiting(sender.member);
         let awake = self.members.awake();
         let is_incomplete = self.members.get(sender.member).is_some_and(|member| member.awaits_parts(awake));
-        if is_incomplete || self.owners.is_contested_by(&hello.node) {
+        if is_incomplete {
             self.requests.await_hello(sender, Need::NextHello, awake);
+        }
+    }
+
+    /// Asks each speaker with a worse claim for its next hello, which shows whether it has yielded (rule 5).
+    pub(super) fn await_rivals(&mut self) {
+        let rivals = self.owners.rivals().into_iter().flat_map(|node| self.members.interfaces_of(node));
+        for rival in rivals.filter(|rival| rival.is_ready()) {
+            let speaker = rival.observation(ObservationKind::Addressed);
+            self.requests.await_hello(speaker, Need::NextHello, self.members.awake());
         }
     }
 

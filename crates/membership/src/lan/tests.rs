@@ -53,6 +53,7 @@ fn pass_hellos(now: Timestamp, from: &mut Lan, to: &mut Lan) {
             to.hear(now, &hello);
         }
     }
+    to.handle_timeout(now);
 }
 
 #[test]
@@ -198,6 +199,7 @@ fn further_candidates_wait_longer_only_while_the_owner_answers() {
         for millis in (1000..4000).step_by(25) {
             let now = at(millis);
             owner.hear(now, &Hello { sequence: now.as_nanos() + 1, ..Hello::example() });
+            owner.handle_timeout(now);
             if millis == 2500 {
                 owner.leave(now);
             }

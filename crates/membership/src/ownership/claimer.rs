@@ -27,7 +27,7 @@ pub(crate) struct Claimer {
     replaced: BTreeMap<IpAddr, NodeName>,
     /// For each vip that this node may claim and no node owns: since when.
     free: BTreeMap<IpAddr, AwakeTime>,
-    /// The same for the new vips that the prober has no room for, the next one first. Each frame reads all of `free`.
+    /// The same for the new vips that the prober has no room for, the next one first. Each step reads all of `free`.
     queued: VecDeque<(IpAddr, AwakeTime)>,
     /// The most new vips that were free together, since none was.
     backlog: usize,

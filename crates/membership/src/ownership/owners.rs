@@ -121,8 +121,9 @@ impl Owners {
         !self.contested.is_empty()
     }
 
-    pub(crate) fn is_contested_by(&self, node: &NodeName) -> bool {
-        self.contested.keys().any(|vip| self.others.get(vip).is_some_and(|(_, other)| other == node))
+    /// The nodes with these claims.
+    pub(crate) fn rivals(&self) -> BTreeSet<&NodeName> {
+        self.contested.keys().filter_map(|vip| self.other_owner(*vip)).collect()
     }
 }
 

@@ -607,8 +607,18 @@ impl Cluster {
 
     fn input(&mut self, pid: Pid, input: Input<'_>) {
         let now = self.local(self.processes[pid].node);
+        let is_frame = matches!(input, Input::Hello { .. } | Input::Host { .. });
         self.processes[pid].machine.handle_input(now, input);
+        // Each frame makes the timeout due, and the loop of a speaker calls it after the last waiting one.
+        if is_frame && !self.has_waiting_frame(pid) {
+            self.processes[pid].machine.handle_timeout(now);
+        }
         self.apply_outputs(pid);
+    }
+
+    fn has_waiting_frame(&self, pid: Pid) -> bool {
+        let mut due = self.queue.iter().take_while(|((at, _), _)| *at <= self.now);
+        due.any(|(_, event)| matches!(event, Event::For(to, Message::Hello(..) | Message::Host(..)) if *to == pid))
     }
 
     /// What the loop of the speaker does after each call.

@@ -427,6 +427,16 @@ fn paused(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, FAILOVER, FIRST_HELLO)
 }
 
+/// The same with so many nodes that the new owner is seldom a neighbor of the paused node or of its watchers.
+fn paused_among_many(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started_with(20, 1, seed, bug);
+    let node = owner(&mut cluster);
+    cluster.fault_after(0, Fault::Pause(node, true));
+    cluster.fault_after(4000, Fault::Pause(node, false));
+    cluster.run(5000);
+    judge(&mut cluster, FAILOVER, FIRST_HELLO)
+}
+
 /// A speaker is killed and starts again.
 fn killed(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
@@ -606,7 +616,7 @@ fn config() -> ProptestConfig {
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 44] = [
+const SCENARIOS: [(&str, Scenario); 45] = [
     ("lossy owner", lossy_links::lossy_owner),
     ("death beside a lossy node", lossy_links::death_beside_a_lossy_node),
     ("all links lossy", lossy_links::all_links_lossy),
@@ -643,6 +653,7 @@ const SCENARIOS: [(&str, Scenario); 44] = [
     ("short cut", short_cut),
     ("stopped", stopped),
     ("paused", paused),
+    ("paused among many", paused_among_many),
     ("killed", killed),
     ("upgrade", upgrade),
     ("planned", planned),
@@ -681,7 +692,7 @@ proptest! {
 fn every_fault_in_the_speakers_is_found() {
     let faults: [(Bug, Scenario); 12] = [
         (Bug::IgnoresObservation(ObservationKind::Changed), bad_links::storm_control),
-        (Bug::IgnoresObservation(ObservationKind::Returned), paused),
+        (Bug::IgnoresObservation(ObservationKind::Returned), paused_among_many),
         (Bug::ForgetsEarlierKeys, keys::replaced),
         (Bug::NeverProbes, new_vips),
         (Bug::NoFence, stopped),

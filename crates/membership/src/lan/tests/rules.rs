@@ -239,3 +239,86 @@ fn while_a_node_lacks_the_key_an_owner_yields_only_to_the_arp_of_an_unheard_node
         assert_eq!(lan.owners().is_own(VIP), is_heard);
     }
 }
+
+/// Each comparison reads all claims of the LAN, and ends with one [`Output::Changed`].
+#[test]
+fn a_hundred_waiting_hellos_with_new_claims_cause_one_comparison() {
+    let mut lan = candidate();
+    run(&mut lan, PAST_THE_START, &[claim_of("n2", Epoch(1))]);
+
+    for epoch in 2..102 {
+        lan.hear(lan.now, &Hello { sequence: lan.now.as_nanos() + u64::from(epoch), ..claim_of("n2", Epoch(epoch)) });
+    }
+    assert_eq!(lan.poll_timeout(), Some(lan.now));
+    let outputs = run(&mut lan, 100, &[]);
+
+    assert_eq!(outputs.iter().filter(|output| **output == Output::Changed).count(), 1);
+}
+
+#[test]
+fn a_vip_is_not_claimed_if_a_later_waiting_hello_shows_its_next_owner() {
+    let mut lan = candidate();
+    run(&mut lan, PAST_THE_START, &[claim_of("n2", Epoch(1))]);
+
+    let outputs = run(&mut lan, 20, &[Hello { state: State::Leaving, ..hello_of("n2") }, claim_of("n3", Epoch(2))]);
+
+    assert!(!outputs.iter().any(|output| matches!(output, Output::Notice(Notice::Gained { .. }))));
+}
+
+#[test]
+fn an_owner_does_not_yield_if_a_later_waiting_hello_ends_the_worse_claim() {
+    let mut lan = owner();
+    run(&mut lan, 300, &[claim_of("n2", Epoch(4))]);
+    let without_claim = Hello { part: Part { generation: 1, count: 1, ..Part::default() }, ..hello_of("n2") };
+
+    run(&mut lan, 20, &[hello_of("n3"), without_claim]);
+
+    assert_eq!(lan.claims(), [(VIP, Epoch(5))].into());
+}
+
+#[test]
+fn after_a_short_pause_an_owner_answers_only_when_it_has_compared_the_claims() {
+    let mut lan = owner();
+    let now = lan.now + Duration::from_secs(1);
+
+    lan.hear(now, &Hello { sequence: now.as_nanos(), ..hello_of("n2") });
+    assert_eq!(lan.valid_until(), None);
+
+    lan.handle_timeout(now);
+    assert!(lan.valid_until() > Some(now));
+}
+
+/// A rival that is no neighbor in the hash ring would send its next hello only after seconds.
+#[test]
+fn one_hello_with_a_worse_claim_causes_a_request_to_its_sender() {
+    let mut lan = owner();
+    run(&mut lan, 20, &[claim_of("n2", Epoch(4))]);
+
+    let outputs = run(&mut lan, 100, &[]);
+
+    assert!(outputs.iter().any(|output| matches!(output, Output::Hello(hello, _) if hello.is_request)));
+}
+
+#[test]
+fn unread_frames_delay_a_failover_by_two_seconds() {
+    let failover_millis = |has_unread_frames| {
+        let mut lan = candidate();
+        let owner = claim_of("n3", Epoch(1));
+        run(&mut lan, PAST_THE_START, &[hello_of("n2"), owner.clone()]);
+        let suspicion = Observation {
+            kind: ObservationKind::Missing,
+            member: owner.sender(),
+            mac: owner.mac,
+            sequence: lan.now.as_nanos(),
+        };
+        let witness = [Hello { observations: vec![suspicion], ..hello_of("n2") }];
+
+        lan.set_unread_frames(has_unread_frames);
+        (20..5000).step_by(20).find(|_| {
+            run(&mut lan, 20, &witness);
+            lan.owners().is_own(VIP)
+        })
+    };
+
+    assert_eq!(failover_millis(true).unwrap(), failover_millis(false).unwrap() + 2000);
+}
