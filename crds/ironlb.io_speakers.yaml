@@ -566,6 +566,12 @@ spec:
                   node.
                 format: int64
                 type: integer
+              missingProxyRules:
+                description: "The families in which the node has lost kube-proxy's nftables table: `IPv4`, `IPv6`."
+                items:
+                  type: string
+                maxItems: 2
+                type: array
               observedTime:
                 description: When the speaker wrote this report.
                 format: date-time

@@ -113,6 +113,12 @@ spec:
                   type: string
                 maxItems: 512
                 type: array
+              missingProxyRules:
+                description: "The families in which the node has lost kube-proxy's nftables table: `IPv4`, `IPv6`."
+                items:
+                  type: string
+                maxItems: 2
+                type: array
               otherAddresses:
                 description: The addresses on the other interfaces.
                 items:

@@ -37,6 +37,8 @@ enum Rule {
     Health,
     /// The network of the node works. If not, connections do not reach pods on other nodes.
     Network,
+    /// The node has kube-proxy's rules (`proxy_rules.rs`). Without them, every new connection fails.
+    ProxyRules,
     /// The node is not drained.
     Drain,
     /// The node has no label that excludes it from load balancing. Only for `Memory::excluded_vips`.
@@ -81,6 +83,7 @@ impl<'j> Judgment<'j> {
                 Rule::Subnet => self.narrow_to_subnet(passing, snapshot, view),
                 Rule::Health
                 | Rule::Network
+                | Rule::ProxyRules
                 | Rule::Drain
                 | Rule::Label
                 | Rule::Link
@@ -251,7 +254,7 @@ impl<'j> Judgment<'j> {
             Rule::Network => WithholdCause::NetworkUnavailable,
             Rule::Drain => WithholdCause::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
             // The node is only preferred less. The election gives the reason.
-            Rule::Label | Rule::Link | Rule::Proxy | Rule::Cordon | Rule::Contact => return None,
+            Rule::ProxyRules | Rule::Label | Rule::Link | Rule::Proxy | Rule::Cordon | Rule::Contact => return None,
         })
     }
 }
@@ -513,6 +516,7 @@ impl<'a> EipRules<'a> {
             preferred.extend(candidates.faults.nodes_able_to_serve(vip));
             preferred.push(candidates.connected.clone());
         }
+        preferred.extend(self.with_proxy_rules(candidates, vip.address, owner).cloned());
         preferred.push(candidates.not_drained.clone());
         if let Some(links) = self.links_for(candidates, vip.address) {
             preferred.extend(link_preferences(links, owner));
@@ -559,6 +563,9 @@ impl<'a> EipRules<'a> {
             rules.push((Rule::Health, Cow::Owned(able)));
         }
         rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
+        if let Some(nodes) = self.with_proxy_rules(candidates, vip.address, owner) {
+            rules.push((Rule::ProxyRules, Cow::Borrowed(nodes)));
+        }
         rules.push((Rule::Drain, Cow::Borrowed(&candidates.not_drained)));
         if candidates.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
@@ -578,6 +585,17 @@ impl<'a> EipRules<'a> {
         if let Some(successors) = candidates.faults.successors(vip, &candidates.with_proxy) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
         }
+    }
+
+    /// The nodes that are preferred because others have lost kube-proxy's rules. `None` if all are equal.
+    fn with_proxy_rules<'c>(
+        &self,
+        candidates: &'c Candidates<'_>,
+        vip: IpAddr,
+        owner: Option<usize>,
+    ) -> Option<&'c NodeSet> {
+        let rules = candidates.proxy_rules.get(&IpFamily::of(vip))?;
+        if self.is_layer2 { rules.preferred_in_layer2(owner) } else { rules.preferred_in_bgp(candidates.own?) }
     }
 
     /// The links to the LAN on which this node would answer for the vip. `None` if all are good.

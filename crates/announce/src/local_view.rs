@@ -74,6 +74,8 @@ pub struct LocalView {
     pub wrong_answers: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
     /// True if kube-proxy on this node answers. `None` before it was asked.
     pub kube_proxy: Option<bool>,
+    /// The families in which the node has lost kube-proxy's nftables table.
+    pub missing_proxy_rules: BTreeSet<IpFamily>,
     /// The families in which this node forwards packets of connections that it does not know.
     pub forwards: BTreeSet<IpFamily>,
     /// The paths on which forwarded packets do not reach this node.
@@ -115,6 +117,7 @@ impl LocalView {
             used: BTreeMap::new(),
             wrong_answers: BTreeMap::new(),
             kube_proxy: None,
+            missing_proxy_rules: BTreeSet::new(),
             forwards: BTreeSet::new(),
             blocked_paths: BTreeSet::new(),
             is_returning: false,

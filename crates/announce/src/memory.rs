@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
 
 use crate::owners::Owners;
+use crate::proxy_rules::ProxyRuleChanges;
 use crate::takeover::Takeover;
 use crate::{Boot, Restarts, SessionSpec};
 
@@ -47,6 +48,7 @@ pub struct Memory {
     /// Whether kube-proxy serves each Service that has an endpoint on this node and policy Local. The key is the vip
     /// and the Service's `healthCheckNodePort`.
     pub proxied: BTreeMap<(IpAddr, u16), Proxied>,
+    pub proxy_rule_changes: ProxyRuleChanges,
     pub restarts: Restarts,
     /// True before the first decision, if another speaker ran on this node since the last boot. Routers may still have
     /// the routes of that speaker, so no vip waits for kube-proxy.

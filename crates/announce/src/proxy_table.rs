@@ -1,8 +1,7 @@
 //! Whether this node has lost the nftables table of kube-proxy.
 //!
 //! `nft flush ruleset` removes that table. kube-proxy stays healthy, and restores the table only at the next change of
-//! a pod, or after an hour. The result is only reported: one reload of a firewall can affect all nodes, so it must not
-//! move or stop an address.
+//! a pod, or after an hour. `proxy_rules.rs` decides which vips move because of the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,32 +22,66 @@ pub fn served_families(decided: &Announcements, report: &SpeakerReport) -> BTree
     vips.map(|vip| IpFamily::of(*vip)).collect()
 }
 
-/// True if a failover or the end of a drain can bring the vip to this node. With another cause, the node may lack the
+/// True if a failover or the end of a drain or cordon can bring the vip to this node. With another cause, the node may lack the
 /// IP family of the vip.
 fn can_move_here(cause: &WithholdCause) -> bool {
     matches!(
         cause,
-        WithholdCause::OwnedElsewhere { .. } | WithholdCause::OwnerCutOff { .. } | WithholdCause::Draining { .. }
+        WithholdCause::OwnedElsewhere { .. }
+            | WithholdCause::OwnerCutOff { .. }
+            | WithholdCause::Draining { .. }
+            | WithholdCause::OthersPreferred
     )
 }
 
-/// Since when each lookup has shown that the table of a family does not exist.
+/// What kube-proxy says about itself while its table is missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProxyStatus {
+    HealthyWithNftables,
+    /// The proxy needs no such table.
+    OtherMode,
+    /// A request has failed, or the proxy is unhealthy.
+    Unknown,
+}
+
+/// The families whose table does not exist. Only the table or another mode of the proxy ends this state, because the
+/// vips would otherwise return to a node that still cannot serve them.
 #[derive(Debug, Default)]
-pub struct MissingProxyTables(BTreeMap<IpFamily, Timestamp>);
+pub struct MissingProxyTables {
+    since: BTreeMap<IpFamily, Timestamp>,
+    /// The families that have lacked their table for 30 s, although kube-proxy should have it.
+    pub confirmed: BTreeSet<IpFamily>,
+}
 
 impl MissingProxyTables {
-    /// Records the families whose table is certainly `missing` now. Returns those that have lacked it for 30 s.
-    pub fn update(&mut self, missing: &BTreeSet<IpFamily>, now: Timestamp) -> BTreeSet<IpFamily> {
-        self.0.retain(|family, _| missing.contains(family));
+    /// The families whose table to look up, given the [`served_families`].
+    #[must_use]
+    pub fn to_look_up(&self, served: &BTreeSet<IpFamily>) -> BTreeSet<IpFamily> {
+        served.iter().chain(self.since.keys()).copied().collect()
+    }
 
-        let mut overdue = BTreeSet::new();
-        for &family in missing {
-            let since = *self.0.entry(family).or_insert(now);
-            if now.since(since) >= REPORT_AFTER {
-                overdue.insert(family);
-            }
+    /// Records the result of a lookup that has not failed.
+    pub fn record_lookup(&mut self, family: IpFamily, has_table: bool, now: Timestamp) {
+        if has_table {
+            self.since.remove(&family);
+            self.confirmed.remove(&family);
+        } else {
+            self.since.entry(family).or_insert(now);
         }
-        overdue
+    }
+
+    /// The families that have lacked their table for 30 s. While there are any, call [`Self::record_status`].
+    #[must_use]
+    pub fn overdue(&self, now: Timestamp) -> BTreeSet<IpFamily> {
+        self.since.iter().filter(|(_, since)| now.since(**since) >= REPORT_AFTER).map(|(family, _)| *family).collect()
+    }
+
+    pub fn record_status(&mut self, status: ProxyStatus, now: Timestamp) {
+        match status {
+            ProxyStatus::HealthyWithNftables => self.confirmed = self.overdue(now),
+            ProxyStatus::OtherMode => *self = Self::default(),
+            ProxyStatus::Unknown => {}
+        }
     }
 }
 
@@ -59,22 +92,45 @@ mod tests {
 
     use super::*;
 
+    /// The table for IPv4 has been missing for 30 s, and that for IPv6 for 29 s.
+    fn after_30_seconds(status: ProxyStatus) -> MissingProxyTables {
+        let mut tables = MissingProxyTables::default();
+        tables.record_lookup(V4, false, seconds(0));
+        tables.record_lookup(V6, false, seconds(1));
+        tables.record_status(status, seconds(30));
+        tables
+    }
+
     #[test]
     fn each_family_is_reported_after_30_seconds_without_its_table() {
-        let mut tables = MissingProxyTables::default();
-        tables.update(&[V4].into(), seconds(0));
-
-        assert_eq!(tables.update(&[V4, V6].into(), seconds(29)), [].into());
-        assert_eq!(tables.update(&[V4, V6].into(), seconds(30)), [V4].into());
+        assert_eq!(after_30_seconds(ProxyStatus::HealthyWithNftables).confirmed, [V4].into());
+        assert_eq!(after_30_seconds(ProxyStatus::Unknown).confirmed, [].into());
     }
 
     #[test]
     fn wait_begins_again_after_the_table_has_returned() {
-        let mut tables = MissingProxyTables::default();
-        tables.update(&[V4].into(), seconds(0));
+        let mut tables = after_30_seconds(ProxyStatus::HealthyWithNftables);
 
-        tables.update(&[].into(), seconds(20));
+        tables.record_lookup(V4, true, seconds(35));
+        tables.record_lookup(V4, false, seconds(40));
 
-        assert_eq!(tables.update(&[V4].into(), seconds(40)), [].into());
+        assert_eq!(tables.confirmed, [].into());
+        assert!(!tables.overdue(seconds(69)).contains(&V4));
+    }
+
+    #[test]
+    fn report_outlasts_a_failed_request_and_ends_with_another_mode() {
+        let mut tables = after_30_seconds(ProxyStatus::HealthyWithNftables);
+
+        tables.record_status(ProxyStatus::Unknown, seconds(35));
+        assert_eq!(tables.confirmed, [V4].into());
+
+        tables.record_status(ProxyStatus::OtherMode, seconds(40));
+        assert_eq!(tables.confirmed, [].into());
+    }
+
+    #[test]
+    fn missing_table_is_still_looked_up_after_all_vips_have_moved() {
+        assert!(after_30_seconds(ProxyStatus::HealthyWithNftables).to_look_up(&[].into()).contains(&V4));
     }
 }

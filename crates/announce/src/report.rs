@@ -33,6 +33,7 @@ pub(crate) fn report(
         other_addresses: other_addresses(&view.interfaces).take(SpeakerReport::MAX_OTHER_ADDRESSES).collect(),
         ipvs: has_ipvs(&view.interfaces),
         kube_proxy: view.kube_proxy,
+        missing_proxy_rules: view.missing_proxy_rules.clone(),
         forwards: view.forwards.clone(),
         blocked_paths: view.blocked_paths.clone(),
         gateways: view.gateways.clone(),

@@ -94,6 +94,9 @@ pub struct SpeakerStatus {
     /// True if kube-proxy on the node responds to health checks. Otherwise, other nodes are preferred as Layer 2
     /// owners.
     pub kube_proxy_answers: Option<bool>,
+    /// The families in which the node has lost kube-proxy's nftables table: `IPv4`, `IPv6`.
+    #[schemars(extend("maxItems" = MAX_FAMILIES))]
+    pub missing_proxy_rules: Option<Vec<String>>,
     /// The number of nodes from which this speaker receives hellos, including its own node.
     pub members_count: Option<i64>,
     /// The ID of the newest key with which this speaker authenticates its hellos. The ID is not secret.
@@ -154,6 +157,7 @@ impl SpeakerStatus {
         cut(&mut self.other_addresses, ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES);
         cut(&mut self.gateways, MAX_GATEWAYS);
         cut(&mut self.unusable_gateways, MAX_GATEWAYS);
+        cut(&mut self.missing_proxy_rules, MAX_FAMILIES);
         cut(&mut self.withheld, MAX_WITHHELD.min(longest));
         cut(&mut self.conflicts, MAX_CONFLICTS);
         cut(&mut self.conditions, MAX_CONDITIONS);

@@ -52,6 +52,9 @@ pub struct SummaryStatus {
     pub other_addresses: Option<Vec<String>>,
     /// True if kube-proxy on the node responds to health checks.
     pub kube_proxy_answers: Option<bool>,
+    /// The families in which the node has lost kube-proxy's nftables table: `IPv4`, `IPv6`.
+    #[schemars(extend("maxItems" = MAX_FAMILIES))]
+    pub missing_proxy_rules: Option<Vec<String>>,
     /// The Eips whose `spec.gateways` the node cannot use.
     #[schemars(extend("maxItems" = MAX_GATEWAYS))]
     pub unusable_gateways: Option<Vec<String>>,
@@ -96,6 +99,7 @@ impl SummaryStatus {
         cut(&mut self.macs, MAX_MACS);
         cut(&mut self.other_addresses, MAX_OTHER_ADDRESSES);
         cut(&mut self.unusable_gateways, MAX_GATEWAYS);
+        cut(&mut self.missing_proxy_rules, MAX_FAMILIES);
         cut(&mut self.recently_owned, MAX_RECENTLY_OWNED.min(2 * longest));
         cut(&mut self.failed_probes, MAX_WITHHELD);
         cut(&mut self.blocked_paths, MAX_PATHS.min(longest));

@@ -59,6 +59,8 @@ pub struct Announcers<'a> {
     current: Vec<&'a SpeakerReport>,
     /// The vips that any node advertises in BGP.
     advertised: BTreeSet<IpAddr>,
+    /// The nodes with current reports that have lost kube-proxy's rules of a family.
+    without_proxy_rules: BTreeSet<(&'a NodeName, IpFamily)>,
     /// Sorted by vip, then node.
     withheld: Vec<Withholding<'a>>,
     /// The Services that an announced vip does not serve.
@@ -109,6 +111,7 @@ impl<'a> Announcers<'a> {
             off_subnet: BTreeSet::new(),
             current: Vec::new(),
             advertised: BTreeSet::new(),
+            without_proxy_rules: BTreeSet::new(),
             withheld: Vec::new(),
             unserved: BTreeMap::new(),
             is_truncated: false,
@@ -137,6 +140,7 @@ impl<'a> Announcers<'a> {
 
     fn add_current_report(&mut self, node: &'a NodeName, report: &'a SpeakerReport) {
         self.current.push(report);
+        self.without_proxy_rules.extend(report.missing_proxy_rules.iter().map(|family| (node, *family)));
         self.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
         self.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
         for why in &report.withheld {
@@ -337,6 +341,9 @@ impl<'a> Announcers<'a> {
         }
 
         let answers = describe_owners(reached.iter().copied());
+        if let Some(finding) = self.find_missing_proxy_rules(vip, reached.iter().map(|(_, node, _)| *node), &answers) {
+            return Some(finding);
+        }
         if let Some(Withholding { node, why: problem, .. }) = self.failed_probe(address, &reached) {
             let message = format!("{answers}, but node {node} reports: {}", problem.message);
             return Some(VipFinding { status: ConditionStatus::False, reason: &problem.reason, message });
@@ -370,7 +377,27 @@ impl<'a> Announcers<'a> {
 
     /// `None` if no node advertises the vip by BGP.
     fn bgp_finding(&self, vip: &Vip) -> Option<VipFinding<'a>> {
-        self.is_advertised(vip).then(|| found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned()))
+        if !self.is_advertised(vip) {
+            return None;
+        }
+        let advertising = self.current.iter().filter(|report| report.bgp.advertised.contains(&vip.address));
+        self.find_missing_proxy_rules(vip, advertising.map(|report| &report.node), ADVERTISED)
+            .or_else(|| Some(found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned())))
+    }
+
+    /// The finding if all `announcing` nodes have lost kube-proxy's rules. Its message begins with `state`.
+    fn find_missing_proxy_rules(
+        &self,
+        vip: &Vip,
+        mut announcing: impl Iterator<Item = &'a NodeName>,
+        state: &str,
+    ) -> Option<VipFinding<'a>> {
+        let lacking = &self.without_proxy_rules;
+        if lacking.is_empty() || !announcing.all(|node| lacking.contains(&(node, IpFamily::of(vip.address)))) {
+            return None;
+        }
+        let message = format!("{state}, but kube-proxy's nftables table is missing there; restart kube-proxy");
+        Some(found(ConditionStatus::False, Reason::KubeProxyRulesMissing, message))
     }
 
     /// The reason for the condition. If other nodes could announce a vip, a `Local` Service only lacks an

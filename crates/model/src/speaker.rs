@@ -251,6 +251,8 @@ pub struct SpeakerReport {
     pub ipvs: bool,
     /// True if kube-proxy on the node answers. `None` if this is not known.
     pub kube_proxy: Option<bool>,
+    /// The families in which the node has lost kube-proxy's nftables table.
+    pub missing_proxy_rules: BTreeSet<IpFamily>,
     /// The default gateways of the node.
     pub gateways: BTreeSet<IpAddr>,
     /// Why the node cannot use the gateways of these Eips. Only set in reports that were read from a Speaker object.

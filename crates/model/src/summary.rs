@@ -29,6 +29,8 @@ pub struct SpeakerSummary {
     pub other_addresses: Vec<IpAddr>,
     /// True if kube-proxy on the node answers. `None` if this is not known.
     pub kube_proxy: Option<bool>,
+    /// The families in which the node has lost kube-proxy's nftables table.
+    pub missing_proxy_rules: BTreeSet<IpFamily>,
     /// The Eips whose gateways the node cannot use.
     pub unusable_gateways: BTreeSet<EipName>,
     /// The ID of the speaker's newest key.
@@ -92,6 +94,7 @@ impl From<&SpeakerReport> for SpeakerSummary {
             lans: report.lans.keys().cloned().collect(),
             other_addresses: report.other_addresses.clone(),
             kube_proxy: report.kube_proxy,
+            missing_proxy_rules: report.missing_proxy_rules.clone(),
             unusable_gateways: report.unusable_gateways.keys().cloned().collect(),
             key_id: report.key_id.clone(),
             recently_owned: report.recently_owned.iter().chain(report.owned.keys()).copied().collect(),

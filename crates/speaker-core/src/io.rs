@@ -28,6 +28,7 @@ pub struct LocalFacts {
     pub looping: BTreeSet<Prefix>,
     pub proxy_answers: BTreeMap<ProxyProbe, ProxyAnswer>,
     pub kube_proxy: Option<bool>,
+    pub missing_proxy_rules: BTreeSet<IpFamily>,
     pub forwards: BTreeSet<IpFamily>,
     pub receives_forwarded: bool,
     pub blocked_paths: BTreeSet<BlockedPath>,

@@ -14,7 +14,7 @@ use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use ironlb_announce::{MissingProxyTables, ProxyAnswer, ProxyProbe};
+use ironlb_announce::{MissingProxyTables, ProxyAnswer, ProxyProbe, ProxyStatus};
 use ironlb_host::{clock, essential_task};
 use ironlb_k8s::send_if_changed;
 use ironlb_model::IpFamily;
@@ -60,7 +60,7 @@ const MISSING_ANSWERS: u32 = 3;
 const TABLE: &str = "kube-proxy";
 
 /// The time between two lookups of that table, and the limit for the requests that confirm its loss. Chosen: the loss
-/// is reported within 40 s, and a busy kube-proxy does not end the report.
+/// is reported within 40 s, and a busy kube-proxy still answers.
 const BETWEEN_LOOKUPS: Duration = Duration::from_secs(5);
 
 /// kube-proxy listens on `::1` if its `bindAddress` is IPv6, as kubeadm sets it in a cluster with IPv6 first.
@@ -204,28 +204,35 @@ async fn is_healthy(addresses: &[SocketAddr]) -> bool {
 async fn check_tables(families: watch::Receiver<BTreeSet<IpFamily>>, lost_rules: watch::Sender<LostRules>) {
     let mut tables = MissingProxyTables::default();
     while timeout(BETWEEN_LOOKUPS, lost_rules.closed()).await.is_err() {
-        let mut missing = families.borrow().clone();
-        // Closing a netfilter socket can wait for a transaction of kube-proxy, and BGP sessions run in this thread.
-        let lookup = tokio::task::spawn_blocking(move || {
-            missing.retain(|family| matches!(ironlb_nftables::has_table(TABLE, *family), Ok(false)));
-            missing
-        });
-        let overdue = tables.update(&lookup.await.unwrap_or_default(), clock::now());
+        let wanted = tables.to_look_up(&families.borrow());
+        for family in wanted {
+            // Closing a netfilter socket can wait for a transaction of kube-proxy, and BGP sessions run in this thread.
+            let lookup = tokio::task::spawn_blocking(move || ironlb_nftables::has_table(TABLE, family));
+            if let Ok(Ok(has_table)) = lookup.await {
+                tables.record_lookup(family, has_table, clock::now());
+            }
+        }
+        let now = clock::now();
+        if !tables.overdue(now).is_empty() {
+            tables.record_status(read_status(METRICS, HEALTH, BETWEEN_LOOKUPS).await, now);
+        }
 
-        if overdue.is_empty() || !is_healthy_in_nftables_mode(METRICS, HEALTH, BETWEEN_LOOKUPS).await {
+        if tables.confirmed.is_empty() {
             lost_rules.send_if_modified(|warning| warning.set(None));
-        } else if lost_rules.send_if_modified(|warning| warning.set(Some(overdue))) {
-            warn!(
-                "kube-proxy's nftables table is missing, so clients reach no pod through this node; still announcing"
-            );
+        } else if lost_rules.send_if_modified(|warning| warning.set(Some(tables.confirmed.clone()))) {
+            warn!("kube-proxy's nftables table is missing, so clients reach no pod here; preferring other nodes");
         }
     }
 }
 
-/// True if kube-proxy says both now. Its last known settings would also apply to a proxy that has replaced it.
-async fn is_healthy_in_nftables_mode(metrics: &[SocketAddr], health: &[SocketAddr], within: Duration) -> bool {
-    let Some((200, mode)) = get(metrics, "/proxyMode", within).await else { return false };
-    mode.trim() == "nftables" && matches!(get(health, "/livez", within).await, Some((200, _)))
+/// Asks kube-proxy now. Its last known settings would also apply to a proxy that has replaced it.
+async fn read_status(metrics: &[SocketAddr], health: &[SocketAddr], within: Duration) -> ProxyStatus {
+    let Some((200, mode)) = get(metrics, "/proxyMode", within).await else { return ProxyStatus::Unknown };
+    if mode.trim() != "nftables" {
+        return ProxyStatus::OtherMode;
+    }
+    let is_healthy = matches!(get(health, "/livez", within).await, Some((200, _)));
+    if is_healthy { ProxyStatus::HealthyWithNftables } else { ProxyStatus::Unknown }
 }
 
 /// Asks each probe once.
@@ -487,13 +494,13 @@ mod tests {
         struct Row {
             mode: &'static str,
             livez: u16,
-            must_have_table: bool,
+            expected: ProxyStatus,
         }
 
-        for Row { mode, livez, must_have_table } in [
-            Row { mode: "nftables", livez: 200, must_have_table: true },
-            Row { mode: "nftables", livez: 503, must_have_table: false },
-            Row { mode: "iptables", livez: 200, must_have_table: false },
+        for Row { mode, livez, expected } in [
+            Row { mode: "nftables", livez: 200, expected: ProxyStatus::HealthyWithNftables },
+            Row { mode: "nftables", livez: 503, expected: ProxyStatus::Unknown },
+            Row { mode: "iptables", livez: 200, expected: ProxyStatus::OtherMode },
         ] {
             let (listener, address) = listener().await;
             tokio::spawn(async move {
@@ -504,9 +511,9 @@ mod tests {
                 }
             });
 
-            let found = is_healthy_in_nftables_mode(&[address], &[address], Duration::from_mins(1)).await;
+            let found = read_status(&[address], &[address], Duration::from_mins(1)).await;
 
-            assert_eq!(found, must_have_table, "{mode}, {livez}");
+            assert_eq!(found, expected, "{mode}, {livez}");
         }
     }
 

@@ -203,6 +203,7 @@ impl Worker {
             looping: self.aggregates.looping().clone(),
             proxy_answers: context.kube_proxy.answers(),
             kube_proxy: context.kube_proxy.works(),
+            missing_proxy_rules: context.kube_proxy.lost_rules().cause().cloned().unwrap_or_default(),
             stale_since,
             last_contact,
             booted: WallTime(clock::boot_time().as_secs().cast_signed()),

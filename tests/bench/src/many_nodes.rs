@@ -70,7 +70,7 @@ impl ManyNodes {
                 graceful_restart: true,
                 ..Neighbor::new(address, 65000)
             });
-            answer_as_kube_proxy(&site.host(number))?;
+            answer_as_kube_proxy(&site.host(number)).await?;
         }
         site.network.router(1).start(router).await?;
 

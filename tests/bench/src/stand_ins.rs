@@ -25,7 +25,9 @@ pub(crate) const HEALTH_CHECK_PORT: u16 = 30_256;
 const CONFIGURATION: &str = r#"{"kubeproxy.config.k8s.io": {"nftables": {"masqueradeBit": 14}}}"#;
 
 /// Answers the requests of a speaker for the health and the settings of kube-proxy.
-pub(crate) fn answer_as_kube_proxy(host: &Netns) -> Result<()> {
+pub(crate) async fn answer_as_kube_proxy(host: &Netns) -> Result<()> {
+    // Without this table, each Service would show `KubeProxyRulesMissing`.
+    host.exec(&["nft", "add table ip kube-proxy"]).await?;
     for port in [10249, 10256, HEALTH_CHECK_PORT] {
         let listener = host.run(|| TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))??;
         listener.set_nonblocking(true)?;

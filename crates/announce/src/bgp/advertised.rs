@@ -35,8 +35,8 @@ pub struct VipRoute {
     /// True if this node is drained. Routers then prefer other routes. A plain cordon does not do that, because open
     /// connections do not survive a move to another subnet.
     pub is_drained: bool,
-    /// True if this node cannot reach the endpoints on other nodes. Routers then use its route only if they have no
-    /// other.
+    /// True if this node cannot reach the endpoints on other nodes, or has lost kube-proxy's rules. Routers then use
+    /// its route only if they have no other.
     pub is_last_resort: bool,
     /// True if the route only lasts while a terminating pod serves. Routers use it until the node of the new pod
     /// advertises the vip.
@@ -195,7 +195,13 @@ impl<'a> Inputs<'a> {
         self.check_ready(vip, &judgment, facts)?;
         let Self { view, candidates, .. } = *self;
         let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
-        let Judgment { eip, nodes, .. } = judgment;
+        let Judgment { eip, mut nodes, .. } = judgment;
+
+        // Even a drained node does not leave its route to nodes without kube-proxy's rules.
+        let family = IpFamily::of(vip.address);
+        if let Some(preferred) = candidates.proxy_rules.get(&family).and_then(|rules| rules.preferred_in_bgp(own)) {
+            nodes.intersect(preferred);
+        }
 
         // A route that this node leaves to better nodes stays until its graceful shutdown has ended.
         let mut withdraw_at = kept_until;
@@ -217,10 +223,20 @@ impl<'a> Inputs<'a> {
             others: self.other_next_hops(own, &nodes),
             has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
             is_drained,
-            is_last_resort: candidates.faults.lowers_preference(vip),
+            is_last_resort: candidates.faults.lowers_preference(vip) || self.lacks_proxy_rules(own, vip, eip, &nodes),
             is_pod_replaced: kept_until.is_some(),
             withdraw_at,
         })
+    }
+
+    /// True if this node has lost kube-proxy's rules, and another node that can advertise the vip has not.
+    fn lacks_proxy_rules(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
+        let family = IpFamily::of(vip.address);
+        let Some(rules) = self.candidates.proxy_rules.get(&family) else { return false };
+        let Some(successors) = rules.successors_of(own) else { return false };
+        // Sharing may have narrowed `nodes` to this node, while the others no longer do so.
+        let mut able = successors.iter().filter(|n| nodes.contains(*n) || vip.holders.may_need_different_nodes());
+        able.any(|n| self.candidates.nodes[n].has_routes(eip, family))
     }
 
     /// Until when this node keeps its route for a terminating pod, because `successors` may still wait for kube-proxy.

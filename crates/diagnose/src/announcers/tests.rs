@@ -58,6 +58,34 @@ fn condition_says_that_clients_may_not_reach_an_owner() {
 }
 
 #[test]
+fn condition_is_false_while_the_owner_lacks_the_proxy_rules_of_the_family() {
+    let mut site = holding(&["10.0.0.1"]);
+    add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &[]);
+
+    report(&mut site, "n1").missing_proxy_rules = [IpFamily::V6].into();
+    assert_eq!(announced(&site).unwrap().reason, "Layer2");
+
+    report(&mut site, "n1").missing_proxy_rules = [IpFamily::V4].into();
+    let message = "node n1 answers on eth0, but kube-proxy's nftables table is missing there; restart kube-proxy";
+    assert_eq!(announced(&site), text(ConditionStatus::False, "KubeProxyRulesMissing", message));
+}
+
+#[test]
+fn condition_is_false_only_while_all_advertising_nodes_lack_the_proxy_rules() {
+    let mut site = holding(&["10.0.0.1"]);
+    for node in ["n1", "n2"] {
+        add_speaker(&mut site, node, &[], &[]);
+        report(&mut site, node).bgp.advertised = [ip("10.0.0.1")].into();
+    }
+
+    report(&mut site, "n1").missing_proxy_rules = [IpFamily::V4].into();
+    assert_eq!(announced(&site).unwrap().status, ConditionStatus::True);
+
+    report(&mut site, "n2").missing_proxy_rules = [IpFamily::V4].into();
+    assert_eq!(announced(&site).unwrap().reason, "KubeProxyRulesMissing");
+}
+
+#[test]
 fn only_the_service_that_the_owner_does_not_serve_is_not_announced() {
     struct Row {
         reporter: &'static str,

@@ -173,8 +173,8 @@ reasons! {
              `kubectl annotate node NODE ironlb.io/drain=true`.";
         KubeProxyRulesMissing: Error, "The node has lost kube-proxy's nftables rules, so it passes no new connection to \
              a pod. The usual cause is a firewall reload with `flush ruleset`.",
-            "Restart the kube-proxy pod, or on k3s the node's k3s service. To move the addresses away first, run \
-             `kubectl annotate node NODE ironlb.io/drain=true`.",
+            "Restart the kube-proxy pod, or on k3s the node's k3s service. Until then, ironlb prefers the nodes that \
+             have the rules.",
             "troubleshooting.md#a-firewall-reload";
         StrictArpDisabled: Error, "kube-proxy runs in IPVS mode without strict ARP, so every node answers for every \
              address.",

@@ -48,6 +48,7 @@ impl Speaker {
             proxy_answers,
             answered_by_others: self.answered_by_others(),
             kube_proxy,
+            missing_proxy_rules: self.facts.missing_proxy_rules.clone(),
             exclude_label: self.exclude_label,
         }
     }

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, Objects};
+use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MissingProxyTables, Objects};
 use ironlb_membership::{Config, Hello, Keys, Notice, ObservationKind, Timing};
 use ironlb_model::{
     EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, ReducedEndpoints, Reducer, SpeakerReport,
@@ -144,6 +144,7 @@ pub(crate) struct Process {
     pods: EndpointsMap,
     reducer: Reducer<ReducedEndpoints>,
     facts: LocalFacts,
+    proxy_tables: MissingProxyTables,
     /// Set while it waits for the lock. True if it asks for it.
     taking: Option<bool>,
     has_given_lock: bool,
@@ -181,6 +182,8 @@ pub(crate) struct Node {
     /// True if a firewall drops its connections to the API server.
     is_blocked: bool,
     fails_health_check: bool,
+    /// See [`Fault::ProxyTable`].
+    pub(crate) lacks_proxy_table: bool,
     /// See [`Fault::Starve`].
     pub(crate) is_starved: bool,
     /// True during each pause of a starved node.
@@ -755,6 +758,7 @@ impl Cluster {
                 kube_proxy: Some(!self.node(node).fails_health_check),
                 ..LocalFacts::default()
             },
+            proxy_tables: MissingProxyTables::default(),
             taking: None,
             has_given_lock: false,
             report: WriteThrottle::new(Duration::from_secs(2)),

@@ -18,6 +18,7 @@ mod lossy_links;
 mod network;
 mod pod_failover;
 mod promise;
+mod proxy_table;
 mod random;
 mod random_faults;
 mod recorded_faults;

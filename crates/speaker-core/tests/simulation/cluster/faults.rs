@@ -41,6 +41,8 @@ pub(crate) enum Fault {
     Loss(u32, Lan, u64),
     Drain(u32, bool),
     Cordon(u32, bool),
+    /// The node has the label that excludes it from load balancing, or not.
+    Exclude(u32, bool),
     /// Each pod of the node is deleted.
     Terminate(u32),
     /// The pod of this process is deleted.
@@ -67,6 +69,8 @@ pub(crate) enum Fault {
     Router(bool),
     /// The kube-proxy of a node passes its health check, or not.
     Health(u32, bool),
+    /// A node has kube-proxy's nftables table, or not. Unlike in a real cluster, a change of a pod does not restore it.
+    ProxyTable(u32, bool),
 }
 
 impl Fault {
@@ -196,6 +200,9 @@ impl Cluster {
             Fault::Cordon(node, is_cordoned) => {
                 self.edit(300, |site| site::edit_node(site, node, |node| node.cordoned = is_cordoned));
             }
+            Fault::Exclude(node, is_excluded) => {
+                self.edit(300, |site| site::edit_node(site, node, |node| node.excluded = is_excluded));
+            }
             Fault::Terminate(node) => self.delete_pods(|process| process.node == node),
             Fault::DeletePod(pid) => {
                 let pod = self.processes[pid].pod;
@@ -245,6 +252,7 @@ impl Cluster {
             Fault::ApiServer(node, has_it) => self.node_mut(node).is_blocked = !has_it,
             Fault::ControlPlane(runs) => self.has_api_server = runs,
             Fault::Router(answers) => self.has_router = answers,
+            Fault::ProxyTable(node, has_it) => self.node_mut(node).lacks_proxy_table = !has_it,
             Fault::Health(node, passes) => {
                 self.node_mut(node).fails_health_check = !passes;
                 self.each_of(node, |cluster, pid| {

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::FullSnapshot;
+use ironlb_announce::{FullSnapshot, ProxyStatus, served_families};
 use ironlb_model::{Endpoint, Endpoints, PodAddress, Port, SliceTargets, Transport};
 
 use super::{Bug, CLUSTER, Cluster, Event, Message, Pid};
@@ -20,6 +20,9 @@ const STALE_AFTER: Duration = Duration::from_secs(10);
 /// Kubernetes marks a silent node NotReady, and the controller lets the report of a silent speaker expire.
 const NOT_READY_AFTER: Duration = Duration::from_secs(50);
 const EXPIRES_AFTER: Duration = Duration::from_secs(30);
+
+/// A speaker looks up kube-proxy's table every 5 s (crate `speaker`).
+const TICKS_BETWEEN_LOOKUPS: u128 = 20;
 
 const POD_PORT: Port = Port { transport: Transport::Tcp, number: 8080 };
 
@@ -130,6 +133,7 @@ impl Cluster {
     pub(super) fn tick_kubernetes(&mut self) {
         for pid in 0..self.processes.len() {
             self.watch(pid, 0);
+            self.look_up_proxy_table(pid);
             self.write_report(pid);
         }
         for node in self.all() {
@@ -140,6 +144,28 @@ impl Cluster {
         }
         for node in self.all().filter(|node| self.reaches_api_server(*node)).collect::<Vec<_>>() {
             self.node_mut(node).view = Arc::clone(&self.site);
+        }
+    }
+
+    fn look_up_proxy_table(&mut self, pid: Pid) {
+        let node = self.processes[pid].node;
+        let (has_table, now) = (!self.node(node).lacks_proxy_table, self.local(node));
+        // Each speaker has another phase.
+        let tick = u128::from(self.millis()) / TICK.as_millis() + 7 * pid as u128;
+        let process = &mut self.processes[pid];
+        if !tick.is_multiple_of(TICKS_BETWEEN_LOOKUPS) || !process.works() {
+            return;
+        }
+        let Some(decision) = &process.decision else { return };
+
+        let tables = &mut process.proxy_tables;
+        for family in tables.to_look_up(&served_families(&decision.step.announcements, &decision.report.shared)) {
+            tables.record_lookup(family, has_table, now);
+        }
+        tables.record_status(ProxyStatus::HealthyWithNftables, now);
+        if process.facts.missing_proxy_rules != tables.confirmed {
+            process.facts.missing_proxy_rules.clone_from(&tables.confirmed);
+            self.tell(pid, 0, Message::Facts);
         }
     }
 

@@ -1,8 +1,11 @@
 //! Faults of a node that ironlb cannot fix, and must name.
 
+use std::net::Ipv4Addr;
+use std::time::{Duration, Instant};
+
 use anyhow::Result;
 use ironlb_lab::{Node, wait_for};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::explain::{Plugin, contains};
 use crate::cluster::PATIENCE;
@@ -13,7 +16,7 @@ use crate::{owner, release, web};
 /// It needs kube-proxy in nftables mode. It runs alone, because any change of a pod restores kube-proxy's table.
 pub const SCENARIO: Scenario = Scenario {
     name: "node-faults",
-    shows: "Speakers and doctor name a node without kube-proxy's rules, the dead node of the only pod, and a read-only state directory",
+    shows: "An address leaves a node without kube-proxy's rules; speakers and doctor name that node, the dead node of the only pod, and a read-only state directory",
     first_address: 209,
     run: |ns| Box::pin(run(ns)),
 };
@@ -32,8 +35,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let node = owner::of(cluster, vip).await?;
     ns.move_web_to(node.name()).await?;
     web::none_is_terminating(ns).await?;
-    lose_proxy_rules(ns, node).await?;
-    owner::stays_with(cluster, vip, node).await?;
+    lose_proxy_rules(ns, vip, node).await?;
 
     node.cut_power().await?;
     let pods = format!("all its pods are on node {} (", node.name());
@@ -58,19 +60,41 @@ async fn set_state_read_only(ns: &TestNamespace<'_>, is_read_only: bool) -> Resu
     release::wait_until_ready(ns.cluster()).await
 }
 
-async fn lose_proxy_rules(ns: &TestNamespace<'_>, node: &Node) -> Result<()> {
+async fn lose_proxy_rules(ns: &TestNamespace<'_>, vip: Ipv4Addr, node: &Node) -> Result<()> {
+    let cluster = ns.cluster();
+    // At first no other node may take the address, so the outage lasts however slow the checks are.
+    select_nodes(ns, json!({"matchLabels": {"kubernetes.io/hostname": node.name()}})).await?;
+
     // The flush is repeated, because kube-proxy may still have a change to apply.
-    let refuses = format!("refused only on node {},", node.name());
     wait_for(PATIENCE, "doctor to name the node", || async {
         node.netns().exec(&["nft", "add table ip kube-proxy; delete table ip kube-proxy"]).await?;
-        contains(&output_of(ns, "doctor").await?, &["ERROR KubeProxyRulesMissing", &refuses, "0 of 3"]).map(Some)
+        contains(&output_of(ns, "doctor").await?, &["ERROR KubeProxyRulesMissing", node.name()]).map(Some)
     })
     .await?;
-    owner::wait_for_condition(ns.cluster(), "KubeProxyRulesMissing", &[node.name()]).await?;
+    let reason =
+        r#"--for=jsonpath={.status.conditions[?(@.type=="ironlb.io/Announced")].reason}=KubeProxyRulesMissing"#;
+    ns.kubectl(&["wait", "service/web", reason, &format!("--timeout={}s", PATIENCE.as_secs())]).await?;
+
+    select_nodes(ns, Value::Null).await?;
+    let next = owner::moved_from(cluster, vip, node).await?;
+    web::answers_come_from_all(ns, vip, 1).await?;
+    // The simulation watches for three minutes in each run, and this scenario only in `make soak`.
+    let end = Instant::now() + Duration::from_secs(if cluster.scale.everything { 180 } else { 10 });
+    while Instant::now() < end {
+        owner::stays_with(cluster, vip, next).await?;
+    }
+    owner::wait_for_condition(cluster, "KubeProxyRulesMissing", &[node.name()]).await?;
 
     // A new Service makes kube-proxy load its rules.
     ns.kubectl(&["create", "service", "clusterip", "other", "--tcp=80"]).await?;
-    owner::wait_for_condition(ns.cluster(), "KubeProxyRulesMissing", &[]).await
+    owner::wait_for_condition(cluster, "KubeProxyRulesMissing", &[]).await?;
+    owner::stays_with(cluster, vip, next).await
+}
+
+async fn select_nodes(ns: &TestNamespace<'_>, selector: Value) -> Result<()> {
+    let patch = json!({"spec": {"nodeSelector": selector}}).to_string();
+    ns.kubectl(&["patch", "eip", ns.name(), "--type=merge", "--patch", &patch]).await?;
+    Ok(())
 }
 
 /// Runs a command of ironlb outside the cluster.
