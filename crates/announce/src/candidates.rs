@@ -217,6 +217,15 @@ impl<'a> Candidates<'a> {
         self.is_working(one) && self.nodes.get(other).is_some_and(|other| other.rank.gives_way_to(self.nodes[one].rank))
     }
 
+    /// True if the exclude label applies to `node`, and one of the `others` is healthy and lacks the label.
+    pub(crate) fn is_excluded_beside_healthy(&self, node: usize, others: &NodeSet) -> bool {
+        // Not `self.healthy`, which is empty in a cluster without kube-proxy.
+        self.nodes[node].rank.preference == Preference::Excluded
+            && others
+                .iter()
+                .any(|n| self.nodes[n].rank.preference == Preference::Healthy && self.with_proxy.contains(n))
+    }
+
     /// `None` if this node is not a candidate.
     pub(crate) fn own_node(&self) -> Option<&'a Node> {
         Some(self.nodes.get(self.own?)?.node)

@@ -26,7 +26,7 @@ pub struct Move {
 /// Why a vip should move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Imbalance {
-    /// The owner is less preferred than another node, or cannot use the gateway.
+    /// The owner is less preferred than another node, cannot use the gateway, or has the exclude label.
     Misplaced,
     /// The owner has far more vips than an election would give it.
     VeryUneven,
@@ -86,18 +86,21 @@ fn group_by_best_nodes<'a>(
         let Ok(judgment) = judge.judge(vip) else { continue };
         let Some(owner) = judgment.owner else { continue };
         let eip = judgment.eip;
-        let may_be_misplaced = !eip.preferred_nodes.is_empty() || candidates.nodes[owner].lacks_gateway_of(eip);
 
         let mut nodes = judgment.nodes.clone();
         // Without a subnet for the vip, the nodes may be on different LANs.
         if judgment.is_off_subnet {
-            if !may_be_misplaced {
-                continue;
-            }
             nodes.intersect(&judgment.on_lan_of(owner));
         }
-
         let best = best_of(&nodes, &judgment.tiers());
+
+        let may_be_misplaced = !eip.preferred_nodes.is_empty()
+            || candidates.nodes[owner].lacks_gateway_of(eip)
+            || candidates.is_excluded_beside_healthy(owner, &best);
+        if judgment.is_off_subnet && !may_be_misplaced {
+            continue;
+        }
+
         let group = groups.entry(best).or_insert_with_key(Group::of);
         // The group has an entry only for each of its best nodes.
         if let Some(owned) = group.owned.get_mut(&owner) {
@@ -113,7 +116,7 @@ fn group_by_best_nodes<'a>(
 struct Group<'a> {
     /// The vips of each of these nodes.
     owned: BTreeMap<usize, Vec<&'a Vip<'a>>>,
-    /// The vips whose owner is less preferred or cannot use the gateway, each with that owner.
+    /// The vips that are [`Imbalance::Misplaced`], each with its owner.
     misplaced: Vec<(&'a Vip<'a>, usize)>,
     /// For each candidate: the number of other vips that count for it.
     unlisted: Vec<usize>,
@@ -166,6 +169,7 @@ impl<'a> Group<'a> {
 mod tests {
     use std::sync::Arc;
 
+    use ironlb_model::IpFamily;
     use ironlb_testkit::site::*;
 
     use super::*;
@@ -324,12 +328,45 @@ mod tests {
             (&["speaker", "--exclude-label=ignore"][..], 6),
             (&["--exclude-label", "ignore"], 6),
             (&["--exclude-label=strict"], 0),
-            (&["--exclude-label=lastResort"], 0),
-            (&[], 0),
+            (&["--exclude-label=lastResort"], 8),
+            (&[], 8),
         ] {
             let arguments: Vec<String> = arguments.iter().map(ToString::to_string).collect();
             assert_eq!(rebalance(&site, ExcludeLabel::from_arguments(&arguments)).len(), moves, "{arguments:?}");
         }
+    }
+
+    #[test]
+    fn vip_of_an_excluded_node_is_misplaced_only_beside_a_healthy_node_without_the_label() {
+        let mut site = owning([1, 0, 0, 0], 0);
+        edit_node(&mut site, 0, |n| n.excluded = true);
+        edit_node(&mut site, 1, |n| n.excluded = true);
+        edit_node(&mut site, 2, |n| n.cordoned = true);
+
+        let moves = rebalance(&site, ExcludeLabel::LastResort);
+        assert_eq!(moves[0].cause, Imbalance::Misplaced);
+        assert_eq!(moves[0].to, node_name(3));
+        assert_eq!(rebalance(&site, ExcludeLabel::Ignore), []);
+
+        for (node, report) in &mut site.speakers {
+            Arc::make_mut(report).kube_proxy = Some(*node != node_name(3));
+        }
+        assert_eq!(rebalance(&site, ExcludeLabel::LastResort), [], "kube-proxy is down");
+
+        edit_node(&mut site, 3, |n| n.ready = false);
+        assert_eq!(rebalance(&site, ExcludeLabel::LastResort), [], "only a cordoned node remains");
+    }
+
+    #[test]
+    fn node_without_the_proxy_rules_of_the_family_gets_no_vips() {
+        let mut site = owning([8, 0, 0, 0], 0);
+        for (node, family) in [(1, IpFamily::V4), (2, IpFamily::V4), (3, IpFamily::V6)] {
+            Arc::make_mut(site.speakers.get_mut(&node_name(node)).unwrap()).missing_proxy_rules = [family].into();
+        }
+
+        let targets: Vec<_> = rebalance(&site, ExcludeLabel::default()).into_iter().map(|one| one.to).collect();
+
+        assert_eq!(targets, [3; 4].map(node_name));
     }
 
     #[test]

@@ -463,8 +463,8 @@ reasons! {
             "Find the other host by its MAC address, and give it another address, or request another one for the \
              Service with the annotation `ironlb.io/addresses`. If the host is a node, look for `AddressOnInterface` \
              or `StrictArpDisabled` in the output of `ironlb doctor`.";
-        RebalanceSuggested: Warning, "An address is not on its preferred node, or one node answers for far more \
-             addresses than the others.",
+        RebalanceSuggested: Warning, "An address is not on its preferred node or is on an excluded node, or one node \
+             answers for far more addresses than the others.",
             "Run `kubectl ironlb rebalance` to preview the moves, and add `--yes` to apply them.",
             "layer2.md#spread-the-addresses-again";
     }
