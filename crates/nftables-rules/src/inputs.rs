@@ -14,6 +14,9 @@ use crate::{NodeProbes, Placement};
 /// The nodes whose hellos have stopped, each with the interfaces of this node on which they have.
 pub type LostNodes = BTreeMap<NodeName, BTreeMap<InterfaceName, LostHellos>>;
 
+/// Each node that was ever heard, with the incarnation in its last hello. The LANs of a node can show different ones.
+pub type Incarnations = BTreeSet<(NodeName, u64)>;
+
 /// How the node handles Services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ProxyMode {
@@ -79,6 +82,7 @@ pub struct RuleInputs<'a> {
     /// For each LAN: the other nodes whose hellos arrive.
     pub heard: &'a BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     pub lost: &'a LostNodes,
+    pub incarnations: &'a Incarnations,
     pub interfaces: &'a Interfaces,
     pub proxy: ProxyMode,
     /// The mark for which kube-proxy masquerades. `None` if it is unknown, or if pod failover is turned off.

@@ -11,7 +11,7 @@ use ironlb_model::{
     RoutingNumbers, Timestamp,
 };
 
-use crate::{ConnectionDraining, LostNodes, MissingRules, OwnReport, ProxyMode, RulePlan};
+use crate::{ConnectionDraining, Incarnations, LostNodes, MissingRules, OwnReport, ProxyMode, RulePlan};
 
 /// The speaker's flags for the rules.
 #[derive(Debug, Clone, Copy)]
@@ -46,6 +46,7 @@ pub struct RuleDecision {
     /// For each LAN: the other nodes whose hellos arrive.
     pub heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     pub lost: LostNodes,
+    pub incarnations: Incarnations,
     /// When each node last got a request for a planned move, such as a cordon.
     pub move_requests: BTreeMap<NodeName, Timestamp>,
 }

@@ -22,7 +22,7 @@ mod plan;
 mod pod_failover;
 
 pub use draining::{NodeProbes, PathChecks};
-pub use inputs::{ConnectionDraining, LostNodes, OwnReport, ProxyMode, RuleInputs};
+pub use inputs::{ConnectionDraining, Incarnations, LostNodes, OwnReport, ProxyMode, RuleInputs};
 pub use io::{Accepted, Facts, Frame, Input, Output, ProxySettings, RuleDecision, RuleSettings, Sockets, Status};
 pub use machine::{CHECK_INTERVAL, RulesMachine};
 pub use missing::MissingRules;

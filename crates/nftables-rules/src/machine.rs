@@ -323,6 +323,7 @@ impl RulesMachine {
             report: &decision.report,
             heard: &decision.heard,
             lost: &decision.lost,
+            incarnations: &decision.incarnations,
             interfaces: &decision.interfaces,
             proxy: proxy.mode,
             masquerade_mark: if self.settings.pod_failover { proxy.masquerade_mark } else { None },

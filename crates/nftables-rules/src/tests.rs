@@ -122,6 +122,7 @@ impl Node0 {
             last_contact: None,
             proxy_changed_at: None,
             lost: const { &BTreeMap::new() },
+            incarnations: const { &BTreeSet::new() },
             masquerade_mark: Some(0x4000),
             step,
             report,

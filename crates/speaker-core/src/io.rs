@@ -10,7 +10,7 @@ use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
     ServiceId, SpeakerReport, Timestamp, WallTime,
 };
-use ironlb_nftables_rules::{LostNodes, RuleDecision};
+use ironlb_nftables_rules::{Incarnations, LostNodes, RuleDecision};
 
 use crate::HandOver;
 
@@ -186,6 +186,8 @@ pub struct Decision {
     pub heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     /// The other nodes whose hellos have stopped on some LAN.
     pub lost: LostNodes,
+    /// They show which other speakers have restarted.
+    pub incarnations: Incarnations,
     /// When each node last got a request for a planned move, such as a cordon.
     pub move_requests: BTreeMap<NodeName, Timestamp>,
     /// False while a new speaker waits for its rules, and after [`Output::CloseBgp`] in a speaker that ends. Then the
@@ -214,6 +216,7 @@ impl Decision {
             report: (&self.report.shared).into(),
             heard: self.heard.clone(),
             lost: self.lost.clone(),
+            incarnations: self.incarnations.clone(),
             move_requests: self.move_requests.clone(),
         }
     }

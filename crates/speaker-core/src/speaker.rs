@@ -465,6 +465,7 @@ impl Speaker {
             step: Arc::new(step),
             heard,
             lost: self.lost_nodes(),
+            incarnations: self.incarnations(),
             move_requests: self.planned_moves.requests.clone(),
             runs_bgp,
             keeps_last_report: !self.is_ready && is_restarting,

@@ -207,6 +207,7 @@ fn plan_rules(snapshot: &ironlb_announce::FullSnapshot, view: &LocalView, step: 
         report: &(&step.announcements.report).into(),
         heard: &BTreeMap::new(),
         lost: &BTreeMap::new(),
+        incarnations: &Default::default(),
         interfaces: &view.interfaces,
         proxy: ProxyMode::Netfilter,
         masquerade_mark: None,

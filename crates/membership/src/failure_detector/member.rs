@@ -310,6 +310,10 @@ impl Member {
         self.has_left
     }
 
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.incarnation
+    }
+
     /// The sequence number of its last hello.
     pub(crate) fn sequence(&self) -> u64 {
         self.sequence

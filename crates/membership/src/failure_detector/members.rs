@@ -575,6 +575,11 @@ impl Members {
         once_heard.chain(never_heard.map(|other| (&other.node, LostHellos { last_hello: 0, is_dead: false })))
     }
 
+    /// The incarnation in the last hello of each speaker, also of a dead one.
+    pub fn incarnations(&self) -> impl Iterator<Item = (&NodeName, u64)> {
+        self.all.values().filter(|member| member.was_ever_heard()).map(|member| (member.node(), member.incarnation()))
+    }
+
     /// The nodes that can own vips.
     pub fn ready(&self) -> impl Iterator<Item = (&NodeName, Health)> {
         self.all.values().filter(|member| member.is_ready()).map(|member| (member.node(), member.health(self.awake)))

@@ -80,6 +80,11 @@ impl<'a> Candidate<'a> {
         self.endpoints.usable_nodes(IpFamily::of(self.vip))
     }
 
+    pub(super) fn ready_pods(&self) -> impl Iterator<Item = &'a PodAddress> {
+        let pods = self.endpoints.targets().iter().flat_map(|slice| &slice.pods);
+        pods.filter(|pod| pod.ready && pod.address.is_ipv4() == self.vip.is_ipv4())
+    }
+
     /// The pods of a port in any state, each with the address and port to which a connection goes.
     pub(super) fn targets(&self, port: Port) -> impl Iterator<Item = (SocketAddr, &'a PodAddress)> {
         let name = self.service.port_name(port);

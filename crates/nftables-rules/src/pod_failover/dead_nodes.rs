@@ -7,13 +7,13 @@ use std::net::IpAddr;
 
 use ironlb_model::{EndpointsMap, InterfaceName, MacAddr, NodeName, Outage, Timestamp};
 
-use super::candidates::{Candidate, candidates};
+use super::candidates::{Candidate, candidates, pods_on};
 use super::ping_targets::PingTargets;
 use super::pings::PingedNodes;
 use super::probes::ProbedNodes;
 use super::suspect::Suspect;
 use super::trust::{TRUSTED_FOR, Trust};
-use crate::{ProxyMode, RuleInputs};
+use crate::{Incarnations, ProxyMode, RuleInputs};
 
 /// The nodes without hellos whose pods matter to this node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -21,6 +21,10 @@ pub struct DeadNodes {
     probed: ProbedNodes,
     pinged: PingedNodes,
     ping_targets: PingTargets,
+    /// The nodes that send hellos again after a reboot, while their other pods may not run yet.
+    rebooted: BTreeMap<NodeName, Suspect>,
+    /// Those of the last decision.
+    incarnations: Incarnations,
     /// The end of [`TRUSTED_FOR`], until it has passed.
     trusted_until: Option<Timestamp>,
     has_new_death: bool,
@@ -30,6 +34,7 @@ impl DeadNodes {
     /// Takes a decision. Call it before each [`PodRules::new`](crate::PodRules::new).
     pub fn update(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap, now: Timestamp) {
         self.ping_targets = PingTargets::default();
+        self.find_rebooted(inputs.incarnations, now);
         self.update_pods(inputs, pods, now);
     }
 
@@ -49,6 +54,8 @@ impl DeadNodes {
                     pinged.push(node.as_ref());
                 }
             }
+        } else {
+            self.rebooted.clear();
         }
 
         // At rest, no node needs this pass over all Services.
@@ -59,10 +66,29 @@ impl DeadNodes {
             self.ping_targets.set_pods(inputs, pods);
         }
         self.pinged.update(&pinged, &self.ping_targets, inputs, &candidates, now);
+        for (node, suspect) in &mut self.rebooted {
+            suspect.set_services(pods_on(node, &candidates), now);
+        }
+        self.rebooted.retain(|_, suspect| suspect.outage().is_some());
+    }
+
+    /// Keeps the avoided pods of each node with a new speaker. Call it before the detectors forget the node for its hello.
+    fn find_rebooted(&mut self, incarnations: &Incarnations, now: Timestamp) {
+        let before = std::mem::replace(&mut self.incarnations, incarnations.clone());
+        for (node, suspect) in self.probed.suspects().chain(self.pinged.suspects()) {
+            // A node that was never heard may only have lost its link.
+            let was_heard = before.iter().any(|(heard, _)| heard == node);
+            if was_heard && suspect.outage().is_some() && incarnations.difference(&before).any(|(new, _)| new == node) {
+                let mut returned = suspect.clone();
+                returned.end_silence(now);
+                self.rebooted.insert(node.clone(), returned);
+            }
+        }
     }
 
     fn suspects(&self) -> impl Iterator<Item = (&NodeName, &Suspect)> {
-        self.probed.suspects().chain(self.pinged.suspects())
+        // A rebooted node can die again. Its entry of a detector comes later, and so replaces this one in a map.
+        self.rebooted.iter().chain(self.probed.suspects()).chain(self.pinged.suspects())
     }
 
     fn count_dead(&self) -> usize {
@@ -164,7 +190,22 @@ impl DeadNodes {
                 outages.add(node, suspect.silence.outage, true);
             }
         }
+        self.add_rebooted(one, &mut outages);
         outages
+    }
+
+    /// The pods of a rebooted node may already run, so they are avoided only if half of all ready pods stay in use.
+    fn add_rebooted<'a>(&'a self, one: &Candidate<'_>, outages: &mut ServiceOutages<'a>) {
+        let mut avoided = outages.avoided.clone();
+        for (node, suspect) in &self.rebooted {
+            if suspect.is_avoided_for(&one.service.id) == Some(true) {
+                avoided.entry(node).or_insert(Outage::Over);
+            }
+        }
+        let in_use = one.ready_pods().filter(|pod| pod.node.as_ref().is_none_or(|node| !avoided.contains_key(node)));
+        if 2 * in_use.count() >= one.ready_pods().count() {
+            outages.avoided = avoided;
+        }
     }
 }
 

@@ -131,6 +131,7 @@ impl Failure {
             report,
             heard: self.heard.clone(),
             lost: self.lost.clone(),
+            incarnations: BTreeSet::new(),
             move_requests: BTreeMap::new(),
         };
         Facts {

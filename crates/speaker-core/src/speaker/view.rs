@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ironlb_announce::{LocalView, Snapshot};
 use ironlb_membership::{Expected, Lan};
 use ironlb_model::{Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix};
-use ironlb_nftables_rules::LostNodes;
+use ironlb_nftables_rules::{Incarnations, LostNodes};
 
 use super::Speaker;
 use crate::LocalFacts;
@@ -123,6 +123,11 @@ impl Speaker {
     /// The other nodes whose speakers are ready on a LAN of this node. A node may appear for each LAN.
     pub(super) fn members(&self) -> impl Iterator<Item = (&NodeName, Health)> {
         self.lans.values().flat_map(|lan| lan.members().ready())
+    }
+
+    pub(super) fn incarnations(&self) -> Incarnations {
+        let all = self.lans.values().flat_map(|lan| lan.members().incarnations());
+        all.map(|(node, incarnation)| (node.clone(), incarnation)).collect()
     }
 
     pub(super) fn lost_nodes(&self) -> LostNodes {

@@ -88,12 +88,65 @@ fn after_a_power_cut_the_owner_avoids_the_pods_at_once_and_resets_after_ten_seco
             assert!((10_000..=12_000).contains(&reset), "{event}: reset after {reset} ms");
             assert!(is_avoided(&cluster), "{event}");
 
-            // The first hello ends the avoidance.
+            // The speaker can start before the other pods.
             cluster.fault(Fault::Power(dead, true));
+            cluster.run(RETURNED - 1000);
+            assert!(is_avoided(&cluster), "{event}");
+            assert!(!resets(&cluster), "{event}");
             cluster.run(3000);
             assert_eq!(cluster.avoiding(), [], "{event}");
             print_arp(&cluster, event);
         }
+    }
+}
+
+/// The node after the owner is away for this long. Returns that node, a second after its return.
+fn interrupt(cluster: &mut Cluster, fault: fn(u32, bool) -> Fault, millis: u64) -> u32 {
+    let node = (owner(cluster) + 1) % cluster.all().end;
+    cluster.fault(fault(node, false));
+    cluster.run(millis);
+    cluster.fault(fault(node, true));
+    cluster.run(1000);
+    node
+}
+
+#[test]
+fn the_first_hello_ends_the_avoidance_after_a_lost_link_or_a_short_silence() {
+    for mut cluster in clusters(started) {
+        interrupt(&mut cluster, |node, is_in| Fault::Cable(node, CLUSTER, is_in), 20_000);
+        assert_eq!(cluster.avoiding(), [], "the speaker is the same");
+
+        interrupt(&mut cluster, Fault::Power, 8000);
+        assert_eq!(cluster.avoiding(), [], "the silence was short");
+    }
+}
+
+#[test]
+fn a_rebooted_node_is_avoided_until_its_endpoints_change() {
+    for mut cluster in clusters(started) {
+        let node = interrupt(&mut cluster, Fault::Power, 20_000);
+        assert!(avoids(&cluster, owner(&cluster), node));
+
+        let pods = Vec::from_iter(cluster.all().chain([node]));
+        cluster.edit(100, |site| put_endpoints(site, "s0", &pods));
+        cluster.run(2500);
+
+        assert_eq!(cluster.avoiding(), []);
+    }
+}
+
+#[test]
+fn a_rebooted_node_is_avoided_only_if_half_of_the_pods_stay_in_use() {
+    for pods_on_rebooted in [1, 2] {
+        let mut cluster = started(2, 1);
+        let mut pods = vec![1 - owner(&cluster); pods_on_rebooted];
+        pods.push(owner(&cluster));
+        cluster.has_pod_addresses = true;
+        cluster.edit(100, |site| put_endpoints(site, "s0", &pods));
+
+        let node = interrupt(&mut cluster, Fault::Power, 20_000);
+
+        assert_eq!(avoids(&cluster, owner(&cluster), node), pods_on_rebooted == 1);
     }
 }
 
