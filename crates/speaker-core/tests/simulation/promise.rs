@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use ironlb_announce::FullSnapshot;
-use ironlb_model::{IpFamily, Service, ServiceId, TrafficPolicy};
+use ironlb_model::{InterfaceChoice, IpFamily, Service, ServiceId, TrafficPolicy};
 
 use crate::cluster::{CLUSTER, Cluster, FRONT, Lan, lan_of};
 use crate::network::GATEWAY;
@@ -24,8 +24,14 @@ const EXPIRED: u64 = 45_000;
 /// 45 s without the API server, or the end of the routes of a speaker after that of its report.
 const CUT_OFF: u64 = 60_000;
 
+/// A minute until a vip leaves a node without kube-proxy's table, after a crashed speaker has started again.
+const TABLE_MISSED: u64 = 75_000;
+
 /// A route stays for a terminating pod.
 const KEPT_ROUTE: u64 = 60_000;
+
+/// Without a subnet, a new speaker misses no other one and broadcasts only every 5 s. A lossy link drops most of that.
+const NOT_SEARCHED: u64 = 120_000;
 
 /// A link counts as good again.
 const DOUBTFUL: u64 = 150_000;
@@ -40,6 +46,8 @@ pub(crate) struct Past {
     pub(crate) had_old_objects: bool,
     /// The API server was down.
     pub(crate) had_api_outage: bool,
+    /// A node lacked kube-proxy's table.
+    pub(crate) had_lost_table: bool,
     /// For each LAN, only for 12 s: a node could not send. As a single witness, it waits for the broadcasts of the
     /// others.
     pub(crate) had_mute_node: [bool; 2],
@@ -54,6 +62,7 @@ pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
             found.extend(eip.in_bgp().then(|| routed(cluster, *vip)));
             found.push(kept_route(cluster, *vip));
             found.push(shared(cluster, *vip, past));
+            found.push(with_proxy_table(cluster, *vip));
             if eip.in_layer2() {
                 found.extend([answered(cluster, *vip, past), single(cluster, *vip), on_good_link(cluster, *vip, past)]);
             }
@@ -88,6 +97,7 @@ fn backends(cluster: &Cluster, node: u32, vip: IpAddr) -> Vec<u32> {
 }
 
 /// True if some connections through this node reach a pod. That the others go to a dead pod is a matter of Kubernetes.
+/// [`with_proxy_table`] checks whether the node has kube-proxy's table.
 fn serves(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     let runs_pod = |to: u32| {
         let view = &cluster.node(to).view;
@@ -102,6 +112,12 @@ fn serves(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
 /// The LAN of the node's clients.
 fn outer_lan(cluster: &Cluster, node: u32) -> Lan {
     if cluster.node(node).has_front { FRONT } else { CLUSTER }
+}
+
+/// True if the node has a working speaker, and its frames pass on all its LANs.
+pub(crate) fn is_heard_everywhere(cluster: &Cluster, node: u32) -> bool {
+    has_speaker(cluster, node)
+        && [CLUSTER, outer_lan(cluster, node)].iter().all(|lan| cluster.connects(*lan, node, GATEWAY))
 }
 
 /// True if a speaker of this node runs and can decide.
@@ -154,6 +170,33 @@ fn is_offered_to_unplugged_node(cluster: &Cluster, vip: IpAddr) -> bool {
         && with_pod.any(|node| cluster.node(node).is_unplugged[CLUSTER] && cluster.node(node).has_front)
 }
 
+/// A limit of `docs/eip.md`: with a `can_reach` target behind a router, no fault of a living owner moves the vip.
+fn has_routed_can_reach(cluster: &Cluster, vip: IpAddr) -> bool {
+    cluster.site.eips.values().any(|eip| eip.spans(vip) && matches!(eip.interface, InterfaceChoice::CanReach(_)))
+}
+
+/// An otherwise healthy node without kube-proxy's table gets no traffic, if a healthy node with the table could serve.
+fn with_proxy_table(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
+    // A limit of `docs/design/election.md`: the state travels through the API server.
+    if !cluster.has_api_server || !cluster.nodes.iter().any(|node| node.lacks_proxy_table) {
+        return None;
+    }
+    let lan = lan_of(vip);
+    let is_replaceable = |node: u32, lan_of: &dyn Fn(u32) -> Lan| {
+        let works = |node| is_healthy(cluster, node, lan_of(node)) && !cluster.lan(lan_of(node)).has_cut(node);
+        let can_replace = |other| works(other) && !cluster.node(other).lacks_proxy_table && serves(cluster, other, vip);
+        cluster.node(node).lacks_proxy_table && works(node) && cluster.all().any(can_replace)
+    };
+
+    let owner =
+        cluster.answering(lan, vip).find(|node| !has_routed_can_reach(cluster, vip) && is_replaceable(*node, &|_| lan));
+    let path = |node: u32| cluster.node(node).routes.paths.get(&vip);
+    let best = cluster.all().filter_map(path).min();
+    let mut next_hops = cluster.all().filter(|node| best.is_some() && path(*node) == best);
+    let node = owner.or_else(|| next_hops.find(|node| is_replaceable(*node, &|node| cluster.lan_of_session(node))))?;
+    Some((format!("n{node} gets traffic without kube-proxy's table"), TABLE_MISSED))
+}
+
 /// Layer 2: a client gets an answer, and only from nodes that serve it.
 fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     let lan = lan_of(vip);
@@ -181,6 +224,12 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     let limit = |node: u32| match () {
         // The owner may not hear the node that replaces it.
         () if cluster.lan(lan).has_cut(node) => None,
+        () if has_routed_can_reach(cluster, vip)
+            && !is_local(cluster, vip)
+            && !cluster.connects(CLUSTER, node, GATEWAY) =>
+        {
+            None
+        }
         () if !cluster.has_api_server => {
             (sees_lost_carrier(cluster, node, vip) && !cluster.all().any(is_behind)).then_some(AT_ONCE)
         }
@@ -202,7 +251,10 @@ fn on_good_link(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     let owner = cluster.answering(lan, vip).find(|node| cluster.lan(lan).is_lossy(*node))?;
     let healthy = cluster.all().filter(|node| is_healthy(cluster, *node, lan)).count();
     let can_judge = past.bad_links == 1 && healthy >= 2 && has_speaker(cluster, owner) && !past.had_old_objects;
-    (can_judge && is_servable(cluster, vip, |_| lan, false)).then(|| (format!("n{owner} is lossy and answers"), LOSSY))
+    // A lost table counts more than a lossy link.
+    let may_stay = has_routed_can_reach(cluster, vip) || past.had_lost_table;
+    (can_judge && !may_stay && is_servable(cluster, vip, |_| lan, false))
+        .then(|| (format!("n{owner} is lossy and answers"), LOSSY))
 }
 
 /// Layer 2: no two owners between which frames pass, and none on the other LAN.
@@ -212,8 +264,15 @@ fn single(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     let is_double = owners.iter().any(|one| owners.iter().any(|other| cluster.connects(lan, *one, *other)));
     let elsewhere = cluster.answering(if lan == FRONT { CLUSTER } else { FRONT }, vip).next();
     let elsewhere = elsewhere.map(|node| (format!("n{node} answers on the other LAN"), AT_ONCE));
-    // Between two lossy links, up to 96 of 100 hellos get lost.
-    let limit = if owners.iter().all(|node| cluster.lan(lan).is_lossy(*node)) { LOSSY } else { AT_ONCE };
+    let lossy = owners.iter().filter(|node| cluster.lan(lan).is_lossy(**node)).count();
+    let limit = if lossy > 0 && lan == FRONT && !cluster.has_front_subnet {
+        NOT_SEARCHED
+    } else if lossy == owners.len() {
+        // Between two lossy links, up to 96 of 100 hellos get lost.
+        LOSSY
+    } else {
+        AT_ONCE
+    };
     is_double.then(|| (format!("{owners:?} answer"), limit)).or(elsewhere)
 }
 
@@ -272,7 +331,11 @@ fn shared(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     };
     let is_common = |node: u32| {
         let is_drained = cluster.site.nodes[&site::node_name(node)].drain.is_some();
-        has_pod(node) && serves(cluster, node, vip) && !is_drained && cluster.connects(lan_of(vip), node, GATEWAY)
+        has_pod(node)
+            && serves(cluster, node, vip)
+            && !cluster.node(node).lacks_proxy_table
+            && !is_drained
+            && cluster.connects(lan_of(vip), node, GATEWAY)
     };
     if !cluster.has_api_server || !cluster.has_router || !cluster.all().all(is_whole) || !cluster.all().any(is_common) {
         return None;

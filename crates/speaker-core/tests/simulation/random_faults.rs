@@ -13,9 +13,9 @@ use ironlb_model::{
 };
 use proptest::prelude::*;
 
-use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME, gateway};
+use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME, gateway, routed_target};
 use crate::pod_failover::RETURNED;
-use crate::promise::{Past, breaches, later_service};
+use crate::promise::{Past, breaches, is_heard_everywhere, later_service};
 use crate::random::Random;
 use crate::refresh::CORRECTED;
 use crate::{Verdict, config, site};
@@ -33,6 +33,9 @@ const STEP: u64 = 250;
 const POD_MOVES: u64 = 18;
 const SHORT_PAUSES: u64 = 20;
 
+/// The last kind of fault: all nodes lose their power. Each has its own repair, so they boot at any distance.
+const POWER_CUT_OF_ALL: u64 = 24;
+
 /// What a history has in addition to its random choices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Layout {
@@ -43,6 +46,8 @@ enum Layout {
     WithoutSubnet {
         has_link_local: bool,
     },
+    /// The Eips choose their interfaces by targets behind the routers.
+    RoutedCanReach,
 }
 
 impl Layout {
@@ -52,6 +57,7 @@ impl Layout {
         match random.between(1, 6) {
             1 => Self::TwoSpeakers,
             2 => Self::WithoutSubnet { has_link_local: !random.one_in(3) },
+            3 => Self::RoutedCanReach,
             _ => Self::Any,
         }
     }
@@ -59,7 +65,7 @@ impl Layout {
 
 /// Two to ten nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
 /// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too. In half of the Eips, a
-/// later Service shares a vip.
+/// later Service shares a vip. In a fifth of the clusters, node 0 has the exclude label, like a control plane node.
 fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut random = Random(SplitMix64::new(seed));
     let layout = Layout::of(seed);
@@ -75,13 +81,19 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
         front.interface = InterfaceChoice::Named("eth1".into());
         front.gateways = vec![gateway(FRONT)];
     }
-    let eips =
+    let mut eips =
         [eip("cluster", "10.0.0.0/30", Announcement::Layer2), front, eip("routed", "172.16.0.0/30", Announcement::Bgp)];
+    if layout == Layout::RoutedCanReach {
+        for lan in [CLUSTER, FRONT] {
+            eips[lan].interface = InterfaceChoice::CanReach(routed_target(lan));
+        }
+    }
     let chosen: &[usize] = match layout {
         Layout::Any => random.one_of(&[&[1][..], &[2], &[0, 1], &[1, 2], &[0, 1, 2]]),
-        Layout::TwoSpeakers | Layout::WithoutSubnet { .. } => random.one_of(&[&[1][..], &[0, 1]]),
+        _ => random.one_of(&[&[1][..], &[0, 1]]),
     };
     site.eips = chosen.iter().map(|n| (eips[*n].name.clone(), Arc::new(eips[*n].clone()))).collect();
+    site::edit_node(&mut site, 0, |node| node.excluded = seed % 5 == 4);
     site.speakers.clear();
     add_router(&mut site);
     let mut cluster = Cluster::of(site, seed, bug);
@@ -131,8 +143,8 @@ fn pods(cluster: &mut Cluster) -> Vec<u32> {
     (0..cluster.random.between(1, 2)).map(|_| any_node(cluster)).collect()
 }
 
-/// A fault of one of these kinds, and the step that ends it.
-fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Fault>)> {
+/// A fault of this kind, and the step that ends it.
+fn any_fault(cluster: &mut Cluster, kind: u64) -> Option<(Fault, Option<Fault>)> {
     let (node, other) = (any_node(cluster), any_node(cluster));
     let lan = cluster.random.one_of(&[CLUSTER, FRONT]);
     let vip: IpAddr = cluster.random.one_of(&cluster.vips);
@@ -143,7 +155,7 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
     let has_api_server = cluster.has_api_server;
     // Only a kubelet with the API server starts and deletes pods.
     let has_kubelet = cluster.reaches_api_server(node) && !running.is_empty();
-    match cluster.random.one_of(kinds) {
+    match kind {
         0 => pair(&|on| Fault::Power(node, on), false),
         1 => pair(&|is_in| Fault::Cable(node, lan, is_in), false),
         2 => pair(&|is_in| Fault::Cable(node, CLUSTER, is_in), false),
@@ -184,6 +196,8 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
         19 if has_api_server => Some((Fault::Allocate(vip, policy, pods(cluster)), None)),
         SHORT_PAUSES => pair(&|is_starved| Fault::Starve(node, is_starved), true),
         21 => Some((Fault::Loss(node, lan, cluster.random.one_of(&[300, 500, 800])), Some(Fault::Loss(node, lan, 0)))),
+        22 if has_api_server => pair(&|is_excluded| Fault::Exclude(node, is_excluded), true),
+        23 => pair(&|has_it| Fault::ProxyTable(node, has_it), false),
         _ => None,
     }
 }
@@ -197,6 +211,8 @@ pub(crate) struct Run {
     /// The last times at which a speaker had old objects, and at which the API server was down.
     old_objects_at: Option<u64>,
     outage_at: Option<u64>,
+    /// The last time at which a node lacked kube-proxy's table.
+    lost_table_at: Option<u64>,
     /// For each LAN: the last repair of a port that could only receive, of a one-way cut, or of a lossy link.
     unmuted_at: [Option<u64>; 2],
     /// The last start of a node or a speaker.
@@ -213,6 +229,7 @@ impl Run {
             open: BTreeMap::new(),
             old_objects_at: None,
             outage_at: None,
+            lost_table_at: None,
             unmuted_at: [None; 2],
             started_at: None,
             lost_frames_at: BTreeMap::new(),
@@ -230,6 +247,9 @@ impl Run {
             let is_stuck = cluster.processes.iter().any(|process| process.is_running && !process.works());
             self.old_objects_at = (is_stuck || cluster.all().any(is_behind)).then_some(now).or(self.old_objects_at);
             self.outage_at = (!cluster.has_api_server).then_some(now).or(self.outage_at);
+            if cluster.nodes.iter().any(|node| node.lacks_proxy_table) {
+                self.lost_table_at = Some(now);
+            }
             let loses_frames = |node: &u32| [CLUSTER, FRONT].iter().any(|lan| cluster.lan(*lan).loses_frames_of(*node));
             self.lost_frames_at.extend(cluster.all().filter(loses_frames).map(|node| (node, now)));
             // A node whose losses begin beside another bad link suspects a flood for as long as they last.
@@ -240,6 +260,7 @@ impl Run {
             let past = Past {
                 had_old_objects: is_recent(self.old_objects_at),
                 had_api_outage: is_recent(self.outage_at),
+                had_lost_table: is_recent(self.lost_table_at),
                 had_mute_node: self.unmuted_at.map(|at| at.is_some_and(|at| now - at < 12_000)),
                 bad_links: self.lost_frames_at.len(),
             };
@@ -266,12 +287,7 @@ impl Run {
         if let Some(lan) = unmuted {
             self.unmuted_at[lan] = Some(now);
         }
-        // If the only neighbor of a new speaker loses power before its next hello, the speaker never learns that it is
-        // heard. So it waits as if it could not send. A speaker that pauses at that moment does the same.
-        let has_paused_speaker = self.cluster.nodes.iter().any(|node| node.waits_for_cpu);
-        if matches!(fault, Fault::Power(_, false))
-            && (has_paused_speaker || self.started_at.is_some_and(|at| now - at < 100))
-        {
+        if self.leaves_unheard_witness(&fault) {
             self.unmuted_at = [Some(now); 2];
         }
         if matches!(fault, Fault::Power(_, true) | Fault::Start(_)) {
@@ -279,6 +295,39 @@ impl Run {
         }
         self.cluster.fault(fault);
         self.open.clear();
+    }
+
+    /// True if a speaker is starting or paused while another one fails. If that was its only neighbor, the speaker never
+    /// learns that it is heard, and waits as if it could not send (`docs/design/combined-failures.md`).
+    fn leaves_unheard_witness(&self, fault: &Fault) -> bool {
+        let cluster = &self.cluster;
+        match *fault {
+            Fault::Power(_, false)
+            | Fault::Crash(..)
+            | Fault::Stop(_, true)
+            | Fault::Stall(_, true)
+            | Fault::Pause(_, true) => {
+                cluster.nodes.iter().any(|node| node.waits_for_cpu)
+                    || self.started_at.is_some_and(|at| cluster.millis() - at < 100)
+            }
+            // The wait counts only the time in which the witness runs.
+            Fault::Stop(node, false)
+            | Fault::Stall(node, false)
+            | Fault::Pause(node, false)
+            | Fault::Starve(node, false) => {
+                cluster.all().any(|other| other != node && !is_heard_everywhere(cluster, other))
+            }
+            _ => false,
+        }
+    }
+
+    fn cut_power_of_all(&mut self) {
+        for node in self.cluster.all() {
+            if !self.cluster.node(node).is_off {
+                self.repairs.push(Fault::Power(node, true));
+                self.inject(Fault::Power(node, false));
+            }
+        }
     }
 
     fn repair(&mut self, index: usize) {
@@ -307,7 +356,7 @@ impl Run {
     /// The kinds of faults of one run. A run with few kinds combines these kinds more often.
     fn draw_kinds(&mut self, layout: Layout) -> Vec<u64> {
         let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
-        let mut kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 21)).collect();
+        let mut kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, POWER_CUT_OF_ALL)).collect();
         if layout != Layout::Any {
             kinds.extend([POD_MOVES, POD_MOVES, SHORT_PAUSES]);
         }
@@ -324,11 +373,15 @@ impl Run {
             if self.cluster.random.one_in(FAULTS as u64 * 2) {
                 self.wait(QUIET, true)?;
             }
+            let kind = self.cluster.random.one_of(&kinds);
             let open = self.repairs.len() as u64;
             if left == 0 || self.cluster.random.between(1, 6) <= open {
                 let index = usize::try_from(self.cluster.random.between(1, open) - 1).unwrap();
                 self.repair(index);
-            } else if let Some((fault, repair)) = any_fault(&mut self.cluster, &kinds)
+            } else if kind == POWER_CUT_OF_ALL {
+                left -= 1;
+                self.cut_power_of_all();
+            } else if let Some((fault, repair)) = any_fault(&mut self.cluster, kind)
                 && repair.as_ref().is_none_or(|repair| !self.repairs.contains(repair))
             {
                 left -= 1;
