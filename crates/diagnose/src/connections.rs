@@ -210,11 +210,12 @@ pub fn remove_tested_warnings(found: &mut Vec<ObjectFinding>, attempts: &[Attemp
     let is_about_pods =
         |one: &ObjectFinding, severity| one.reason == Reason::PodsOnFailedNodes && one.severity == severity;
     let answered = attempts.iter().filter(|attempt| attempt.outcome.is_answer());
-    let mut settled: BTreeSet<String> =
-        answered.map(|one| ObjectRef::Service(one.target.service.clone()).to_string()).collect();
-    settled.extend(found.iter().filter(|one| is_about_pods(one, Severity::Error)).map(|one| one.object.clone()));
+    let mut settled: BTreeSet<ServiceId> = answered.map(|one| one.target.service.clone()).collect();
+    let errors = found.iter().filter(|one| is_about_pods(one, Severity::Error));
+    settled.extend(errors.filter_map(|one| one.subject.service().cloned()));
 
-    found.retain(|one| !is_about_pods(one, Severity::Warning) || !settled.contains(&one.object));
+    let is_settled = |one: &ObjectFinding| one.subject.service().is_some_and(|id| settled.contains(id));
+    found.retain(|one| !is_about_pods(one, Severity::Warning) || !is_settled(one));
 }
 
 /// True if another port of the same Service and address works.

@@ -1,14 +1,69 @@
 //! A finding of `doctor`, and what `doctor` reads besides the snapshot.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Condition, Controller, Leader, Missing, NodeName, ObjectRef, Part, PodState, Reason, ServiceDetails, ServiceId,
-    SessionError, Severity, SpeakerSet,
+    Condition, Controller, Leader, Missing, NodeName, ObjectRef, OtherLoadBalancer, Part, PodState, Reason,
+    ServiceDetails, ServiceId, SessionError, Severity, SpeakerSet,
 };
+
+/// What a finding is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Subject {
+    Object(ObjectRef),
+    /// The session of a node with a BgpPeer.
+    Session {
+        node: NodeName,
+        peer: String,
+    },
+    LoadBalancer(OtherLoadBalancer),
+    /// Anything that is only printed, such as a pod or a permission. Add a variant if code must recognize it.
+    Other(String),
+}
+
+impl Subject {
+    pub(crate) fn service(&self) -> Option<&ServiceId> {
+        if let Self::Object(ObjectRef::Service(id)) = self { Some(id) } else { None }
+    }
+}
+
+impl Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Object(object) => object.fmt(f),
+            Self::Session { node, peer } => write!(f, "{node} to BgpPeer {peer}"),
+            Self::LoadBalancer(other) => other.fmt(f),
+            Self::Other(text) => f.write_str(text),
+        }
+    }
+}
+
+impl From<ObjectRef> for Subject {
+    fn from(object: ObjectRef) -> Self {
+        Self::Object(object)
+    }
+}
+
+impl From<&ObjectRef> for Subject {
+    fn from(object: &ObjectRef) -> Self {
+        Self::Object(object.clone())
+    }
+}
+
+impl From<String> for Subject {
+    fn from(text: String) -> Self {
+        Self::Other(text)
+    }
+}
+
+impl From<&str> for Subject {
+    fn from(text: &str) -> Self {
+        Self::Other(text.to_owned())
+    }
+}
 
 /// A problem of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,31 +71,30 @@ pub struct ObjectFinding {
     pub reason: Reason,
     /// The name of the reason. It differs from that of `reason` if a later version has reported it.
     pub name: String,
-    /// The kind and the name.
-    pub object: String,
+    pub subject: Subject,
     /// The details of this case. Empty if the summary of the reason says all.
     pub message: String,
     /// That of the reason, unless the evidence shows that clients are served.
     pub severity: Severity,
     /// That of the reason, unless the evidence shows a better one.
     pub fix: String,
-    /// The object, if the finding repeats one of its conditions.
-    pub condition_of: Option<ObjectRef>,
+    /// True if the finding repeats a condition of its subject.
+    pub is_condition: bool,
 }
 
 impl ObjectFinding {
     /// A finding with the severity and the fix of the reason that has this name.
     #[must_use]
-    pub fn new(name: &str, object: impl Display, message: impl Display) -> Self {
+    pub fn new(name: &str, subject: impl Into<Subject>, message: impl Display) -> Self {
         let reason = Reason::named(name);
         Self {
             reason,
             name: name.to_owned(),
-            object: object.to_string(),
+            subject: subject.into(),
             message: message.to_string(),
             severity: reason.severity(),
             fix: reason.fix().to_owned(),
-            condition_of: None,
+            is_condition: false,
         }
     }
 }
@@ -49,13 +103,13 @@ impl ObjectFinding {
 pub(crate) struct Findings(pub(crate) Vec<ObjectFinding>);
 
 impl Findings {
-    pub(crate) fn add(&mut self, reason: Reason, object: impl Display, message: impl Display) {
-        self.add_named(reason.name(), object, message);
+    pub(crate) fn add(&mut self, reason: Reason, subject: impl Into<Subject>, message: impl Display) {
+        self.add_named(reason.name(), subject, message);
     }
 
     /// Adds nothing if the reason is no problem.
-    pub(crate) fn add_named(&mut self, name: &str, object: impl Display, message: impl Display) {
-        self.add_problem(ObjectFinding::new(name, object, message));
+    pub(crate) fn add_named(&mut self, name: &str, subject: impl Into<Subject>, message: impl Display) {
+        self.add_problem(ObjectFinding::new(name, subject, message));
     }
 
     fn add_problem(&mut self, finding: ObjectFinding) {
@@ -64,17 +118,29 @@ impl Findings {
         }
     }
 
-    pub(crate) fn add_as(&mut self, severity: Severity, reason: Reason, object: impl Display, message: impl Display) {
-        self.0.push(ObjectFinding { severity, ..ObjectFinding::new(reason.name(), object, message) });
+    pub(crate) fn add_as(
+        &mut self,
+        severity: Severity,
+        reason: Reason,
+        subject: impl Into<Subject>,
+        message: impl Display,
+    ) {
+        self.0.push(ObjectFinding { severity, ..ObjectFinding::new(reason.name(), subject, message) });
     }
 
-    pub(crate) fn add_with_fix(&mut self, reason: Reason, object: impl Display, message: impl Display, fix: &str) {
-        self.0.push(ObjectFinding { fix: fix.to_owned(), ..ObjectFinding::new(reason.name(), object, message) });
+    pub(crate) fn add_with_fix(
+        &mut self,
+        reason: Reason,
+        subject: impl Into<Subject>,
+        message: impl Display,
+        fix: &str,
+    ) {
+        self.0.push(ObjectFinding { fix: fix.to_owned(), ..ObjectFinding::new(reason.name(), subject, message) });
     }
 
     pub(crate) fn add_condition(&mut self, object: &ObjectRef, condition: &Condition) {
         let finding = ObjectFinding::new(&condition.reason, object, &condition.message);
-        self.add_problem(ObjectFinding { condition_of: Some(object.clone()), ..finding });
+        self.add_problem(ObjectFinding { is_condition: true, ..finding });
     }
 }
 

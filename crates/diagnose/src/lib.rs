@@ -46,7 +46,7 @@ pub use eip::ready::check_interface;
 pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project_eips};
 pub use explain::{Explanation, VipReport, explain};
 pub use failed_nodes::unheard_by;
-pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails};
+pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails, Subject};
 pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
 pub use service::{ServiceState, incomplete_source_ranges, private_class_advice, service_conditions, service_states};
 pub use text::{MAX_NAMED, counted, escaped, named, needs_escape};

@@ -115,8 +115,9 @@ impl Findings {
 
     pub(super) fn with_test(found: Vec<ObjectFinding>, test: Test) -> Self {
         let mut all: BTreeMap<Kind, Cases> = BTreeMap::new();
-        for ObjectFinding { reason, name, object, message, severity, fix, .. } in found {
-            all.entry(Kind { severity, reason, fix, name }).or_default().entry(message).or_default().push(object);
+        for ObjectFinding { reason, name, subject, message, severity, fix, .. } in found {
+            let cases = all.entry(Kind { severity, reason, fix, name }).or_default();
+            cases.entry(message).or_default().push(subject.to_string());
         }
         Self { all, test }
     }

@@ -7,7 +7,7 @@ use ironlb_model::{ObjectRef, Part, Peering, Reason, SessionError, Severity, Sna
 
 use self::down_session::{DownSession, RAISE_PREFIX_LIMIT, is_behind_router};
 use crate::bgp::{NO_CONF, check_identity, is_bgp_configured, peer_conditions};
-use crate::finding::{Findings, Installation, ObjectFinding, SessionDetails};
+use crate::finding::{Findings, Installation, ObjectFinding, SessionDetails, Subject};
 
 /// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile
 /// `datacenter`.
@@ -104,9 +104,9 @@ fn check_session(
     peering: Option<&Peering>,
     found: &mut Findings,
 ) {
-    let object = format!("{} to BgpPeer {}", report.node, session.peer);
+    let object = Subject::Session { node: report.node.clone(), peer: session.peer.clone() };
     let Some(why) = &session.why_down else {
-        check_established_session(report, session, peering, &object, found);
+        check_established_session(report, session, peering, object, found);
         return;
     };
     if let Some(reason) = report.bgp.refused.get(&session.peer) {
@@ -145,20 +145,20 @@ fn check_established_session(
     report: &SpeakerReport,
     session: &SessionDetails,
     peering: Option<&Peering>,
-    object: &str,
+    object: Subject,
     found: &mut Findings,
 ) {
     if let Some(why) = &session.why_bfd_is_down {
-        found.add_with_fix(Reason::BfdDown, object, why, fix_for_bfd(report, peering));
+        found.add_with_fix(Reason::BfdDown, object.clone(), why, fix_for_bfd(report, peering));
     }
     if let Some(why) = &session.recent_end {
         // Some routers accept the node again after a pause. Any other error may be that of a later attempt.
         let hit_limit = session.error == SessionError::PrefixLimit;
         let fix = if hit_limit { RAISE_PREFIX_LIMIT } else { Reason::BgpSessionFlapping.fix() };
-        found.add_with_fix(Reason::BgpSessionFlapping, object, why, fix);
+        found.add_with_fix(Reason::BgpSessionFlapping, object.clone(), why, fix);
     }
     if !session.has_graceful_restart {
-        found.add(Reason::GracefulRestartDisabled, object, "");
+        found.add(Reason::GracefulRestartDisabled, object.clone(), "");
     }
 
     if !session.has_bfd {

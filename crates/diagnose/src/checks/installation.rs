@@ -3,7 +3,7 @@
 use ironlb_model::{Controller, NamespaceName, Node, ObjectRef, Part, Reason, ServiceSelection, Snapshot};
 
 use super::nodes::is_shutting_down;
-use crate::finding::{Findings, Installation};
+use crate::finding::{Findings, Installation, Subject};
 use crate::service::is_only_assumed_ours;
 
 /// The label with which a namespace chooses its Pod Security Standard.
@@ -34,7 +34,7 @@ fn check_pods(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) 
             None => !pod.is_speaker && has_lost_controllers_with_nodes(snapshot, ironlb),
         };
         if !is_caused_by_node && let Some(trouble) = &pod.trouble {
-            found.add(Reason::PodNotReady, &object, trouble);
+            found.add(Reason::PodNotReady, object.as_str(), trouble);
         }
         if pod.was_out_of_memory {
             found.add(Reason::OOMKilled, object, "");
@@ -127,8 +127,8 @@ fn check_clock_of_leader(ironlb: &Installation, found: &mut Findings) {
     };
     let pod = ironlb.pods.iter().find(|(name, _)| leader.holder.starts_with(name.as_str()));
     let object = match pod.and_then(|(_, pod)| pod.node.clone()) {
-        Some(node) => ObjectRef::Node(node).to_string(),
-        None => format!("The node of {}", leader.holder),
+        Some(node) => Subject::Object(ObjectRef::Node(node)),
+        None => Subject::Other(format!("The node of {}", leader.holder)),
     };
     let direction = if leader.clock_offset < 0 { "behind" } else { "ahead" };
     found.add(Reason::ClockSkew, object, format!("its clock is {} s {direction}", leader.clock_offset.unsigned_abs()));
@@ -173,7 +173,7 @@ fn check_speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Fin
 
 fn check_other_load_balancers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for object in &snapshot.late_openelb {
-        found.add(Reason::OpenElbRunning, object, "");
+        found.add(Reason::OpenElbRunning, object.as_str(), "");
     }
 
     let mut ours = snapshot.services.values().filter(|service| snapshot.settings.serves(service));
@@ -186,6 +186,6 @@ fn check_other_load_balancers(snapshot: &Snapshot, ironlb: &Installation, found:
     }
     let reason = if is_shared { Reason::OtherLoadBalancer } else { Reason::OtherLoadBalancerFound };
     for other in snapshot.other_load_balancers.iter().filter(|other| other.serves_classless) {
-        found.add(reason, other, other.product.fix(snapshot.settings.first_class()));
+        found.add(reason, Subject::LoadBalancer(other.clone()), other.product.fix(snapshot.settings.first_class()));
     }
 }

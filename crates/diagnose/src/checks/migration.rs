@@ -6,7 +6,7 @@ mod openelb;
 use ironlb_model::{ObjectRef, Part, Reason, Severity, Snapshot};
 
 use super::bgp::is_misconfigured;
-use crate::finding::{Findings, Installation, ObjectFinding};
+use crate::finding::{Findings, Installation, ObjectFinding, Subject};
 
 const KEEP_PODS: &str = "Do not delete these pods yet, because they may announce addresses that ironlb does not. The \
     hand-over normally takes a few seconds. If this warning stays, fix the other findings.";
@@ -22,7 +22,7 @@ fn is_caused_by_old_speakers(finding: &ObjectFinding) -> bool {
     match finding.reason {
         Reason::MultipleResponders | Reason::NotYetAnnounced => true,
         // These speakers still advertise the Service. A session that is down on another node has its own finding.
-        Reason::BgpSessionDown | Reason::NoLocalEndpoint => matches!(finding.condition_of, Some(ObjectRef::Service(_))),
+        Reason::BgpSessionDown | Reason::NoLocalEndpoint => finding.subject.service().is_some(),
         _ => false,
     }
 }
@@ -38,8 +38,8 @@ fn old_pod(
 ) -> ObjectFinding {
     let object = format!("Pod {pod}");
     match why_not_taken_over(snapshot, ironlb, unexpected) {
-        Some(cause) => warning(reason, &object, &cause, KEEP_PODS),
-        None => warning(reason, &object, "", deletion),
+        Some(cause) => warning(reason, object, &cause, KEEP_PODS),
+        None => warning(reason, object, "", deletion),
     }
 }
 
@@ -59,7 +59,7 @@ fn why_not_taken_over(snapshot: &Snapshot, ironlb: &Installation, unexpected: &[
         return Some(format!("ironlb has not taken over {address} of Service {}", service.id));
     }
     let error = unexpected.iter().find(|finding| may_prevent_announcement(snapshot, finding))?;
-    Some(format!("{} has the error {}", error.object, error.name))
+    Some(format!("{} has the error {}", error.subject, error.name))
 }
 
 /// True for an error of ironlb's configuration, or of a Service with an address.
@@ -68,16 +68,18 @@ fn may_prevent_announcement(snapshot: &Snapshot, finding: &ObjectFinding) -> boo
     if finding.severity != Severity::Error || finding.reason == Reason::NoEndpoints {
         return false;
     }
-    if let Some(ObjectRef::Service(id)) = &finding.condition_of {
+    if finding.is_condition
+        && let Some(id) = finding.subject.service()
+    {
         return snapshot.services.get(id).is_some_and(|service| service.has_address());
     }
-    matches!(finding.object.split_once(' '), Some(("Eip" | "BgpConf" | "BgpPeer", _)))
+    matches!(finding.subject, Subject::Object(ObjectRef::Eip(_) | ObjectRef::BgpConf(_) | ObjectRef::BgpPeer(_)))
 }
 
-fn warning(reason: Reason, object: &str, message: &str, fix: &str) -> ObjectFinding {
+fn warning(reason: Reason, subject: impl Into<Subject>, message: &str, fix: &str) -> ObjectFinding {
     ObjectFinding {
         severity: Severity::Warning,
         fix: fix.to_owned(),
-        ..ObjectFinding::new(reason.name(), object, message)
+        ..ObjectFinding::new(reason.name(), subject, message)
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use ironlb_model::{ObjectRef, OtherLoadBalancer, Pools, Product, Reason, Snapshot};
+use ironlb_model::{OtherLoadBalancer, Pools, Product, Reason, Snapshot};
 
 use super::{is_caused_by_old_speakers, old_pod, warning};
-use crate::finding::{Findings, Installation};
+use crate::finding::{Findings, Installation, Subject};
 
 const FOLLOW_GUIDE: &str = "To replace MetalLB, follow docs/migration-from-metallb.md step by step. Do not remove or \
     reconfigure MetalLB first, because its controller can then clear the address of every Service. To run both load \
@@ -35,16 +35,14 @@ pub(super) fn replace_expected_findings(snapshot: &Snapshot, ironlb: &Installati
 }
 
 fn before_hand_over(snapshot: &Snapshot, metallb: &OtherLoadBalancer, found: &mut Findings) {
-    // The hand-over does not help against a third load balancer, or for an address that is in no Eip.
-    let others = snapshot.other_load_balancers.iter().filter(|other| *other != metallb);
-    let mut still_errors: BTreeSet<String> = others.map(ToString::to_string).collect();
+    let mut left_behind = BTreeSet::new();
     let pools = Pools::new(snapshot);
     let mut has_pools = false;
     for (address, service) in snapshot.foreign_addresses() {
         if snapshot.also_served_by(service) == Some(metallb) && pools.spanning(address).is_some() {
             has_pools = true;
         } else {
-            still_errors.insert(ObjectRef::Service(service.id.clone()).to_string());
+            left_behind.insert(&service.id);
         }
     }
 
@@ -53,8 +51,13 @@ fn before_hand_over(snapshot: &Snapshot, metallb: &OtherLoadBalancer, found: &mu
     }
     // Step 3 creates the pools.
     if has_pools {
-        found.0.retain(|finding| finding.reason != Reason::OtherLoadBalancer || still_errors.contains(&finding.object));
-        found.0.push(warning(Reason::OtherLoadBalancer, &metallb.to_string(), "", HAND_OVER));
+        // The hand-over does not help against a third load balancer, or for an address that is in no Eip.
+        let is_still_error = |subject: &Subject| match subject {
+            Subject::LoadBalancer(other) => other != metallb,
+            _ => subject.service().is_some_and(|id| left_behind.contains(id)),
+        };
+        found.0.retain(|finding| finding.reason != Reason::OtherLoadBalancer || is_still_error(&finding.subject));
+        found.0.push(warning(Reason::OtherLoadBalancer, Subject::LoadBalancer(metallb.clone()), "", HAND_OVER));
         // The sessions of a pilot do not wait. If they are down, its addresses have no route, so the error stays.
         for finding in found.0.iter_mut().filter(|finding| finding.reason == Reason::BgpSessionDown) {
             finding.fix = format!("{SESSION_IN_USE} {}", finding.fix);

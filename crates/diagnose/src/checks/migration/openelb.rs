@@ -1,13 +1,11 @@
 //! The findings during a migration from OpenELB. The steps are those of `docs/migration-from-openelb.md`.
 
-use std::collections::BTreeMap;
-
 use ironlb_ipam::{NotOurs, check_ours};
 use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_VALUE};
-use ironlb_model::{ObjectRef, Part, Reason, Severity, Snapshot};
+use ironlb_model::{Part, Reason, Severity, Snapshot};
 
 use super::{is_caused_by_old_speakers, old_pod, warning};
-use crate::finding::{Findings, Installation, ObjectFinding};
+use crate::finding::{Findings, Installation, ObjectFinding, Subject};
 
 const NO_SESSION: &str = "Check that the router has this node as a neighbor before you remove OpenELB. OpenELB also \
     advertises nodes without a session, but with ironlb each node needs its own. OpenELB 0.5 connects only from the \
@@ -79,7 +77,7 @@ pub(super) fn replace_expected_findings(snapshot: &Snapshot, ironlb: &Installati
     let Some(step) = Step::next(snapshot, ironlb) else { return };
     found.0.retain(|finding| !step.expects(finding));
     for finding in found.0.iter_mut().filter(|finding| finding.reason == Reason::DuplicateRouterId) {
-        *finding = warning(finding.reason, &finding.object, &finding.message, ROUTER_ID);
+        *finding = warning(finding.reason, finding.subject.clone(), &finding.message, ROUTER_ID);
     }
     adapt_unselected_services(snapshot, found);
 
@@ -96,19 +94,17 @@ pub(super) fn replace_expected_findings(snapshot: &Snapshot, ironlb: &Installati
     } else {
         check_sessions(snapshot, found);
     }
-    found.0.extend(objects.iter().map(|object| warning(Reason::OpenElbRunning, object, "", step.advice())));
+    found.0.extend(objects.into_iter().map(|object| warning(Reason::OpenElbRunning, object, "", step.advice())));
 }
 
 /// The usual advice is to serve all Services, which would expose those that OpenELB never served.
 fn adapt_unselected_services(snapshot: &Snapshot, found: &mut Findings) {
-    let unselected =
-        snapshot.services.values().filter(|one| check_ours(one, &snapshot.settings) == Err(NotOurs::NotAnnotated));
-    let unselected: BTreeMap<String, _> =
-        unselected.map(|one| (ObjectRef::Service(one.id.clone()).to_string(), one)).collect();
-
     for finding in found.0.iter_mut().filter(|one| matches!(one.reason, Reason::NotServed | Reason::ServiceIgnored)) {
         KEEP_SELECTION.clone_into(&mut finding.fix);
-        let Some(service) = unselected.get(&finding.object) else { continue };
+        let Some(service) = finding.subject.service().and_then(|id| snapshot.services.get(id)) else { continue };
+        if check_ours(service, &snapshot.settings) != Err(NotOurs::NotAnnotated) {
+            continue;
+        }
         finding.message = format!("it lacks the annotation {OPT_IN}: {OPT_IN_VALUE}");
         // A Service with an address would lose its announcement, so that stays an error.
         if !service.has_address() {
@@ -123,8 +119,8 @@ fn check_sessions(snapshot: &Snapshot, found: &mut Findings) {
         let Some(peering) = peer.peering.as_ref().filter(|peering| !peering.admin_down) else { continue };
         for node in snapshot.nodes.values().filter(|node| peering.selects(node)) {
             if peer.nodes.listed.get(&node.name).is_none_or(|session| session.state != "ESTABLISHED") {
-                let object = format!("{} to BgpPeer {}", node.name, peer.name);
-                found.0.push(warning(Reason::BgpSessionDown, &object, "OpenELB's status shows no session", NO_SESSION));
+                let object = Subject::Session { node: node.name.clone(), peer: peer.name.clone() };
+                found.0.push(warning(Reason::BgpSessionDown, object, "OpenELB's status shows no session", NO_SESSION));
             }
         }
     }
