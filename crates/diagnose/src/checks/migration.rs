@@ -62,11 +62,19 @@ fn why_not_taken_over(snapshot: &Snapshot, ironlb: &Installation, unexpected: &[
     Some(format!("{} has the error {}", error.subject, error.name))
 }
 
-/// True for an error of ironlb's configuration, or of a Service with an address.
+/// True for an error of ironlb's configuration, of a speaker or its session, or of a Service with an address.
 fn may_prevent_announcement(snapshot: &Snapshot, finding: &ObjectFinding) -> bool {
     // Without endpoints, the old speakers cannot serve the address either.
     if finding.severity != Severity::Error || finding.reason == Reason::NoEndpoints {
         return false;
+    }
+    // A node has these findings only after its old speaker is gone. The next node would probably fail in the same way.
+    if matches!(finding.reason, Reason::BgpSessionDown | Reason::BfdDown | Reason::BgpListenFailed) {
+        return true;
+    }
+    // The errors of a node's sessions end with the report of its speaker.
+    if finding.reason == Reason::SpeakerNotReady {
+        return true;
     }
     if finding.is_condition
         && let Some(id) = finding.subject.service()

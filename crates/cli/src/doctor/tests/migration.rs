@@ -30,10 +30,13 @@ fn a_correct_migration_from_openelb_has_no_error_and_names_the_next_step() {
     assert_step(&beside, warnings, "install ironlb");
 
     // The session of n1 is down. That is expected only while OpenELB's pod runs there.
-    for (node, expected) in [("n1", "Warning OpenElbRunning"), ("n2", "Error BgpSessionDown, Warning OpenElbRunning")] {
+    for (node, expected, step) in [
+        ("n1", "Warning OpenElbRunning", "one at a time"),
+        ("n2", "Error BgpSessionDown, Warning OpenElbRunning", "Do not delete"),
+    ] {
         let mut orphaned = facts(&with_session(&json!({"state": "IDLE", "bfd": null})));
         orphaned.installation.openelb_pods.insert(node.into(), "openelb-system/speaker".to_owned());
-        assert_step(&orphaned, expected, "one at a time");
+        assert_step(&orphaned, expected, step);
         orphaned.installation.controller = None;
         assert_step(&orphaned, "Warning OpenElbRunning", "install ironlb");
     }
@@ -78,12 +81,13 @@ fn a_migration_from_metallb_has_errors_only_before_step_3_and_for_real_faults() 
     }
 
     // The session of n1 is down. That is expected only while MetalLB's pod runs there.
-    for (node, expected) in
-        [("n1", "Warning OtherLoadBalancer"), ("n2", "Error BgpSessionDown, Warning OtherLoadBalancer")]
-    {
+    for (node, expected, step) in [
+        ("n1", "Warning OtherLoadBalancer", "one at a time (step 5"),
+        ("n2", "Error BgpSessionDown, Warning OtherLoadBalancer", "Do not delete"),
+    ] {
         let mut orphaned = facts(&with_session(&json!({"state": "IDLE", "bfd": null})));
         orphaned.installation.metallb_pods.insert(node.into(), "metallb-system/speaker".to_owned());
-        assert_step(&orphaned, expected, "one at a time (step 5");
+        assert_step(&orphaned, expected, step);
     }
 }
 
@@ -194,5 +198,36 @@ fn service_without_a_session_is_expected_while_the_old_pods_run() {
 
     for (facts, warning) in beside_old_pod(&patch) {
         assert_step(&facts, warning, "one at a time");
+    }
+}
+
+#[test]
+fn failure_of_bfd_keeps_only_the_old_pods_of_other_nodes() {
+    let mut facts = facts(&with_session(&json!({"bfd": {"state": "Down"}})));
+
+    facts.installation.metallb_pods.insert("n2".into(), "old/second".to_owned());
+    assert_step(&facts, "Error BfdDown, Warning OtherLoadBalancer", "Do not delete");
+
+    facts.installation.metallb_pods.insert("n1".into(), "old/first".to_owned());
+    assert_step(&facts, "Warning OtherLoadBalancer", "one at a time");
+}
+
+#[test]
+fn session_with_a_standby_router_does_not_keep_the_old_pods() {
+    let mut working = healthy()["Speaker n1"]["status"]["bgp"]["sessions"][0].clone();
+    working["families"] = json!([{"family": "ipv4-unicast"}]);
+    let down = json!({"peer": "standby", "state": "IDLE", "lastError": "m", "lastErrorCode": "ConnectionRefused"});
+    let sessions = json!({"status": {"bgp": {"sessions": [working, down]}}});
+    let patch = json!({"BgpPeer standby": healthy()["BgpPeer leaf"], "Speaker n2": sessions});
+
+    for (facts, warning) in beside_old_pod(&patch) {
+        assert_step(&facts, &format!("{warning}, Warning BgpSessionDown"), "one at a time");
+    }
+}
+
+#[test]
+fn failed_speaker_on_a_migrated_node_keeps_the_old_pods() {
+    for (facts, warning) in beside_old_pod(&json!({"Service web": null, "Speaker n2": {"status": {"ready": false}}})) {
+        assert_step(&facts, &format!("Error SpeakerNotReady, {warning}"), "Do not delete");
     }
 }

@@ -17,12 +17,12 @@ use crate::runner::Scenario;
 use crate::scenarios::connections::connecting_gives;
 use crate::scenarios::diagnosis::explain::{Plugin, contains};
 use crate::service_history::ServiceHistory;
-use crate::{owner, prometheus, web};
+use crate::{fabric, owner, prometheus, web};
 
 /// It installs ironlb again, with the values that `ironlb migrate` writes.
 pub const SCENARIO: Scenario = Scenario {
     name: "from-metallb",
-    shows: "beside MetalLB, ironlb serves only Services with its class, and raises no critical alert; the commands of the guide and of the way back change no address; open connections survive the hand-over and the gradual rollback; addresses come back if MetalLB clears the statuses during its removal",
+    shows: "beside MetalLB, ironlb serves only Services with its class, and raises no critical alert; the commands of the guide and of the way back change no address; open connections survive the hand-over and the gradual rollback; doctor says to keep the old speakers while a session fails; addresses come back if MetalLB clears the statuses during its removal",
     first_address: 40,
     run: |ns| Box::pin(run(ns)),
 };
@@ -58,6 +58,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     prometheus::wait_for_no_critical_alert(ns, "ironlb_eip_addresses{eip='lan'}").await?;
     hand_over(&guide).await?;
     ensure!(guide.speakers().await? == cluster.site.nodes().len(), "MetalLB's speakers ended before step 5");
+    failed_session_keeps_old_speakers(&guide).await?;
     guide.step("## 5. Stop").await?;
     ensure!(guide.speakers().await? == 0, "MetalLB's speakers still run");
     guide.check("Confirm that each address").await?;
@@ -99,6 +100,30 @@ async fn hand_over(guide: &Guide<'_>) -> Result<()> {
     row::check(ns, &taken_over()).await?;
     owner::first_answer(ns.cluster(), ns.vip(0)).await?;
     open.iter_mut().try_for_each(LongConnection::works)?;
+    guide.doctor_names("(step 5").await
+}
+
+/// Step 5 begins, and the first node gets no session.
+async fn failed_session_keeps_old_speakers(guide: &Guide<'_>) -> Result<()> {
+    let peer = json!({"conf": {"peerAs": 65000, "neighborAddress": "192.168.0.253"}});
+    for (kind, name, spec) in
+        [("BgpConf", "default", json!({"as": 65001, "listenPort": -1})), ("BgpPeer", "absent", peer)]
+    {
+        guide.ns.apply(&fabric::object(guide.ns, kind, name, spec)).await?;
+    }
+
+    let first_pod = "$(kubectl -n metallb-system get pods -o name | grep speaker | sed -n 1p)";
+    guide.run(&format!("kubectl -n metallb-system delete {first_pod}")).await?;
+
+    let advice = wait_for(PATIENCE, "doctor to name the session", || async {
+        let advice = guide.run("ironlb doctor --no-connect --output json || true").await?;
+        contains(&advice, &["to BgpPeer absent has the error BgpSessionDown", "Do not delete these pods yet"])?;
+        Ok(Some(advice))
+    })
+    .await?;
+    ensure!(!advice.contains("ironlb has taken over"), "{advice}");
+
+    guide.run("kubectl delete bgppeers.network.kubesphere.io/absent bgpconf/default").await?;
     guide.doctor_names("(step 5").await
 }
 
