@@ -5,9 +5,9 @@ mod text;
 mod words;
 
 use anyhow::bail;
-use ironlb_diagnose::{Explanation, explain};
-use ironlb_k8s::read_once::{EndpointsOf, leader, read_cluster};
-use ironlb_model::{Leader, Missing, Part, ServiceId, Snapshot};
+use ironlb_diagnose::{Explanation, explain_with};
+use ironlb_k8s::read_once::{EndpointsOf, leader, read_cluster, read_speaker_set};
+use ironlb_model::{ExcludeLabel, Leader, Missing, Part, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running};
 use crate::output::print;
@@ -63,8 +63,11 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let has_no_deployment = running.controller.is_none() && running.missing.is_none();
     let leader = if has_no_deployment { leader(client, &running.trusted().own).await.ok().flatten() } else { None };
     let missing: Vec<Missing> = view.missing.into_iter().chain(running.missing.clone()).collect();
+    // Only the advice before a reboot needs this setting, so a tenant is not told to ask for the permission.
+    let speakers = read_speaker_set(client, &running.trusted()).await.ok().flatten();
+    let exclude_label = ExcludeLabel::from_arguments(&speakers.unwrap_or_default().arguments);
 
-    let Some(explanation) = explain(&view.snapshot, &id) else {
+    let Some(explanation) = explain_with(&view.snapshot, &id, exclude_label) else {
         bail!("{}", nothing_to_explain(&id, &view.snapshot, &missing, &clients.server));
     };
     let page = Page { explanation: &explanation, running: &running, leader: leader.as_ref(), missing: &missing };

@@ -255,7 +255,7 @@ fn allows_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
     names_interface(eip, nic) || (eip.interfaces.is_empty() && eip.interface == InterfaceChoice::BySubnet)
 }
 
-fn names_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
+pub(crate) fn names_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
     eip.named_interfaces().iter().any(|name| nic.name == *name || nic.alternative_names.contains(name))
 }
 

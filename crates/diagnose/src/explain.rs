@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use ironlb_ipam::{AddressConflict, AddressSearch, Overlay, Verdict, Vip, trace};
 use ironlb_model::{
-    Condition, Endpoints, InterfaceName, Issue, NodeName, ObjectRef, SelectionRule, Service, ServiceId, Snapshot,
-    Taken, WithheldVip,
+    Condition, Endpoints, ExcludeLabel, InterfaceName, Issue, NodeName, ObjectRef, SelectionRule, Service, ServiceId,
+    Snapshot, Taken, WithheldVip,
 };
 
 use crate::announcers::Announcers;
 use crate::failed_nodes::pods_on_failed_nodes;
-use crate::maintenance::{bgp_advice, layer2_advice};
+use crate::maintenance::{bgp_advice, handovers};
 use crate::obstacle::{Obstacle, preferred_nodes};
 use crate::service::{visible_conditions, visible_overlay};
 
@@ -71,6 +71,12 @@ pub struct VipReport {
 /// This function does not know the memory of the controller. It uses only the part that the conditions show.
 #[must_use]
 pub fn explain(snapshot: &Snapshot, id: &ServiceId) -> Option<Explanation> {
+    explain_with(snapshot, id, ExcludeLabel::default())
+}
+
+/// As [`explain()`], for speakers with this setting.
+#[must_use]
+pub fn explain_with(snapshot: &Snapshot, id: &ServiceId, exclude_label: ExcludeLabel) -> Option<Explanation> {
     let service = Arc::clone(snapshot.services.get(id)?);
     let overlay = visible_overlay(snapshot);
     let (plan, families) = trace(snapshot, &overlay, id);
@@ -78,7 +84,11 @@ pub fn explain(snapshot: &Snapshot, id: &ServiceId) -> Option<Explanation> {
     let is_ours = verdict.ours.is_ok();
 
     let announcers = Announcers::new(snapshot);
-    let vips = verdict.vips.iter().map(|vip| vip_report(vip, snapshot, &service, &announcers, &overlay)).collect();
+    let vips = verdict
+        .vips
+        .iter()
+        .map(|vip| vip_report(vip, snapshot, &service, &announcers, &overlay, exclude_label))
+        .collect();
     let mut conditions = Vec::new();
     // While OpenELB runs, ironlb only observes.
     if is_ours && snapshot.openelb.is_empty() {
@@ -112,6 +122,7 @@ fn vip_report(
     service: &Service,
     announcers: &Announcers<'_>,
     overlay: &Overlay,
+    exclude_label: ExcludeLabel,
 ) -> VipReport {
     let holders = snapshot.services.values().filter(|other| other.addresses().any(|held| held == vip.address));
     let answering = announcers.answering(vip.address);
@@ -125,17 +136,28 @@ fn vip_report(
         advertising: announcers.advertising(vip),
         withheld: announcers.withheld(vip.address),
         conflict: overlay.conflicts.get(&vip.address).cloned(),
-        before_reboot: before_reboot(snapshot, vip, announcers),
+        before_reboot: before_reboot(snapshot, vip, announcers, exclude_label),
         vip: vip.clone(),
     }
 }
 
-fn before_reboot(snapshot: &Snapshot, vip: &Vip, announcers: &Announcers<'_>) -> Vec<String> {
+fn before_reboot(
+    snapshot: &Snapshot,
+    vip: &Vip,
+    announcers: &Announcers<'_>,
+    exclude_label: ExcludeLabel,
+) -> Vec<String> {
     let address = vip.address;
     let mut steps = Vec::new();
     for (name, _) in announcers.answering(address) {
-        if snapshot.nodes.get(&name).is_some_and(|node| node.cordoned && node.drain.is_none()) {
-            steps.push(format!("node {name} keeps {address} after its cordon; {}", layer2_advice(&name)));
+        let Some(node) = snapshot.nodes.get(&name).filter(|node| node.cordoned || node.drain.is_some()) else {
+            continue;
+        };
+        let Some(report) = snapshot.speakers.get(&name) else { continue };
+        for (handover, vips) in handovers(snapshot, report, exclude_label) {
+            if vips.contains(&address) {
+                steps.push(format!("node {name} keeps {address}; {}", handover.advice(node.drain.is_some(), &name)));
+            }
         }
     }
     for (name, _) in announcers.advertising(vip) {

@@ -66,7 +66,7 @@ fn name_nodes_of_pods(
 ///
 /// An expired report is no such sign. A dead node is NotReady soon after the expiry, but a node that has only lost
 /// its speaker stays Ready.
-fn failure_of(snapshot: &Snapshot, node: &NodeName) -> Option<&'static str> {
+pub(crate) fn failure_of(snapshot: &Snapshot, node: &NodeName) -> Option<&'static str> {
     if !snapshot.nodes.get(node)?.ready {
         return Some("NotReady");
     }

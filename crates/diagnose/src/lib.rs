@@ -44,7 +44,7 @@ pub use connections::{
 };
 pub use eip::ready::check_interface;
 pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project_eips};
-pub use explain::{Explanation, VipReport, explain};
+pub use explain::{Explanation, VipReport, explain, explain_with};
 pub use failed_nodes::unheard_by;
 pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails, Subject};
 pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};

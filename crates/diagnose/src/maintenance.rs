@@ -1,13 +1,208 @@
 //! What to do about the addresses that a cordoned or drained node still announces.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::net::IpAddr;
 
-use ironlb_model::Node;
 use ironlb_model::well_known::annotation::DRAIN;
+use ironlb_model::{
+    Eip, ExcludeLabel, Holders, InterfaceChoice, IpFamily, Node, NodeIndex, Pools, ReducedEndpoints, ReportedInterface,
+    Service, Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
+};
 
-/// How a cordoned node hands over its addresses in Layer 2. `name` stands for the node in the command.
-pub(crate) fn layer2_advice(name: impl Display) -> String {
-    format!("run kubectl annotate node {name} {DRAIN}=true, which can reset open connections")
+use crate::causes::names_interface;
+use crate::failed_nodes::failure_of;
+use crate::obstacle::{Obstacle, node_obstacle};
+use crate::text::{MAX_NAMED, joined};
+
+/// Whether a drain moves a Layer 2 vip to another node.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Handover {
+    /// No other node can serve the vip, for this cause.
+    Impossible(String),
+    /// The answer depends on endpoints that were not read.
+    Unknown,
+    /// Another node takes the vip only after the owner's speaker has stopped, for this cause.
+    AtStop(&'static str),
+    Possible,
+}
+
+impl Handover {
+    /// `name` stands for the owner in a command. An owner that is not drained is only cordoned.
+    pub(crate) fn advice(&self, is_drained: bool, name: impl Display) -> String {
+        match self {
+            Self::Impossible(cause) => {
+                format!("no other node can take over ({cause}), so the address is down during the reboot")
+            }
+            Self::Unknown => "the endpoints are unknown, and the address is down during the reboot unless another \
+                              node has a ready pod"
+                .to_owned(),
+            Self::AtStop(cause) => {
+                format!("{cause}, so the address moves only when the speaker stops, which ends open connections")
+            }
+            Self::Possible if is_drained => "wait until another node has taken over".to_owned(),
+            Self::Possible => {
+                format!("run kubectl annotate node {name} {DRAIN}=true, which can reset open connections")
+            }
+        }
+    }
+}
+
+/// The vips of this owner, grouped by what a drain does to them.
+pub(crate) fn handovers(
+    snapshot: &Snapshot,
+    owner: &SpeakerReport,
+    exclude_label: ExcludeLabel,
+) -> BTreeMap<Handover, Vec<IpAddr>> {
+    let mut services: BTreeMap<IpAddr, Vec<&Service>> = BTreeMap::new();
+    for service in snapshot.services.values() {
+        for address in service.vips(&snapshot.settings) {
+            services.entry(address).or_default().push(service);
+        }
+    }
+
+    let pools = Pools::new(snapshot);
+    let deleted_eip = Eip::default();
+    let mut groups: BTreeMap<Handover, Vec<IpAddr>> = BTreeMap::new();
+    for (&address, name) in &owner.owned {
+        let eip = pools.spanning(address).map_or(&deleted_eip, |index| pools.eip(index));
+        let interface = owner.interfaces.iter().find(|nic| nic.name == *name);
+        let vip = OwnedVip { snapshot, exclude_label, address, eip, owner, interface };
+        groups.entry(vip.handover(&services.remove(&address).unwrap_or_default())).or_default().push(address);
+    }
+    groups
+}
+
+/// Applies the rules for candidates in docs/design/election.md, as far as the objects show them.
+struct OwnedVip<'a> {
+    snapshot: &'a Snapshot,
+    exclude_label: ExcludeLabel,
+    address: IpAddr,
+    eip: &'a Eip,
+    owner: &'a SpeakerReport,
+    /// The interface on which the owner answers. `None` if its report does not list the interface.
+    interface: Option<&'a ReportedInterface>,
+}
+
+impl OwnedVip<'_> {
+    fn handover(&self, services: &[&Service]) -> Handover {
+        let endpoints_of = |one: &Service| self.snapshot.endpoints.get(&one.id).cloned().map(ReducedEndpoints::Nodes);
+        let all: Vec<_> = services.iter().map(|one| (*one, endpoints_of(one))).collect();
+        let are_pods_unknown =
+            all.iter().any(|(one, endpoints)| one.traffic_policy == TrafficPolicy::Local && endpoints.is_none());
+        let served = all.iter().map(|(one, endpoints)| (*one, endpoints.as_ref()));
+        let holders = Holders::new(IpFamily::of(self.address), served.collect());
+        let index = NodeIndex::new(self.snapshot.nodes.keys());
+        // A later Service never holds a shared vip on a drained node.
+        let of_oldest = holders.nodes_by_service(&index).next();
+
+        let mut others: Vec<_> = self.snapshot.nodes.values().enumerate().collect();
+        others.retain(|(_, node)| node.name != self.owner.node);
+        // The message names only some nodes, and the obstacles of selected nodes say more.
+        others.sort_by_key(|(_, node)| !self.eip.selects(node));
+
+        let mut obstacles = Vec::new();
+        let mut at_stop = None;
+        for (number, node) in others {
+            let has_endpoint = of_oldest.as_ref().is_none_or(|(_, nodes)| nodes.contains(number));
+            if let Some(obstacle) = self.why_unable(node, has_endpoint) {
+                obstacles.push(format!("{}: {obstacle}", node.name));
+            } else if are_pods_unknown {
+                return Handover::Unknown;
+            } else if let Some(cause) = self.why_only_at_stop(node) {
+                at_stop = Some(cause);
+            } else {
+                return Handover::Possible;
+            }
+        }
+
+        if let Some(cause) = at_stop {
+            return Handover::AtStop(cause);
+        }
+        if obstacles.is_empty() {
+            return Handover::Impossible("the cluster has only this node".to_owned());
+        }
+        Handover::Impossible(joined(obstacles.into_iter().take(MAX_NAMED), "; "))
+    }
+
+    /// Why this node cannot serve the vip, even while the owner is off.
+    fn why_unable(&self, node: &Node, has_endpoint: bool) -> Option<String> {
+        if let Some(obstacle) = node_obstacle(self.snapshot, node, self.eip) {
+            return Some(obstacle.to_string());
+        }
+        if !has_endpoint {
+            return Some(Obstacle::NoLocalEndpoint.to_string());
+        }
+        let cause = if node.excluded && self.exclude_label == ExcludeLabel::Strict {
+            "it is excluded from load balancing, and speaker.excludeLabel is strict"
+        } else if !self.is_on_lan(node) {
+            "it has no working interface that the Eip allows on this LAN"
+        } else if node.network_unavailable {
+            "its network is unavailable"
+        } else if self.lacks_proxy_rules(self.snapshot.speakers.get(&node.name)?) {
+            "kube-proxy's nftables table is missing; restart kube-proxy there"
+        } else if node.ready {
+            // The report of a node that has just died is still current.
+            failure_of(self.snapshot, &node.name)?
+        } else {
+            return None;
+        };
+        Some(cause.to_owned())
+    }
+
+    /// Why a drained owner does not hand over to this node, although the node could serve the vip.
+    fn why_only_at_stop(&self, node: &Node) -> Option<&'static str> {
+        let interfaces = self.allowed_interfaces(node);
+        let reaches = |address| interfaces.iter().any(|nic| has_subnet_of(nic, address));
+        if node.layer2_interface.is_none() && self.can_reach_target().is_some_and(|target| !reaches(target)) {
+            return Some("the can_reach target of the Eip is behind a router");
+        }
+        if self.interface.is_some_and(|own| has_subnet_of(own, self.address)) && !reaches(self.address) {
+            return Some("the node that could take over is not on the subnet of the address");
+        }
+        // An owner without kube-proxy's rules hands over even to a drained node.
+        if node.drain.is_some() && !self.lacks_proxy_rules(self.owner) {
+            return Some("the node that could take over is drained");
+        }
+        None
+    }
+
+    fn lacks_proxy_rules(&self, report: &SpeakerReport) -> bool {
+        report.missing_proxy_rules.contains(&IpFamily::of(self.address))
+    }
+
+    /// True if the node could answer on the owner's LAN. Interfaces without a subnet count as one LAN.
+    fn is_on_lan(&self, node: &Node) -> bool {
+        let Some(own) = self.interface else { return true };
+        let lacks_subnet = |nic: &ReportedInterface| subnets(&nic.prefixes).next().is_none();
+        self.allowed_interfaces(node).iter().any(|nic| {
+            has_subnet_of(nic, self.address)
+                || is_same_lan(&own.prefixes, &nic.prefixes)
+                || (lacks_subnet(own) && lacks_subnet(nic))
+        })
+    }
+
+    fn allowed_interfaces(&self, node: &Node) -> Vec<&ReportedInterface> {
+        let Some(report) = self.snapshot.speakers.get(&node.name) else { return Vec::new() };
+        let working = report.interfaces.iter().filter(|nic| nic.up);
+        if let Some(wanted) = node.layer2_interface {
+            let chosen: Vec<_> =
+                working.clone().filter(|nic| nic.prefixes.iter().any(|own| wanted.contains(&own.addr()))).collect();
+            if !chosen.is_empty() {
+                return chosen;
+            }
+        }
+        working.filter(|nic| self.eip.named_interfaces().is_empty() || names_interface(self.eip, nic)).collect()
+    }
+
+    fn can_reach_target(&self) -> Option<IpAddr> {
+        let InterfaceChoice::CanReach(target) = self.eip.interface else { return None };
+        self.eip.interfaces.is_empty().then_some(target)
+    }
+}
+
+fn has_subnet_of(interface: &ReportedInterface, address: IpAddr) -> bool {
+    subnets(&interface.prefixes).any(|subnet| subnet.contains(&address))
 }
 
 /// `None` if the node is in service. A report does not show whether a route is about to leave, so the text fits both

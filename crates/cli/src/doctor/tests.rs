@@ -3,6 +3,7 @@
 mod agreement;
 mod bgp;
 mod interfaces_and_ports;
+mod maintenance;
 mod migration;
 
 use std::sync::Arc;

@@ -214,7 +214,14 @@ fn advertised_by_some_nodes() {
 #[test]
 fn node_in_maintenance_that_still_announces_is_the_next_step() {
     let owner = speaker("n1", "{vip: 10.0.0.1, interface: eth0}", "");
-    let layer2 = objects(&[web("", "", HELD), default_eip("pool", "10.0.0.1"), node("n1"), owner]);
+    let layer2 = objects(&[
+        web("", "", HELD),
+        default_eip("pool", "10.0.0.1"),
+        node("n1"),
+        owner,
+        node("n2"),
+        speaker("n2", "", ""),
+    ]);
     let annotate = "kubectl annotate node n1 ironlb.io/drain=true";
     for (mut cluster, name, drain, want) in [
         (layer2, "n1", None, Some(annotate)),

@@ -11,7 +11,7 @@ use ironlb_model::{
 
 use crate::failed_nodes::is_heard;
 use crate::finding::{Findings, Installation, ObjectFinding, SpeakerDetails};
-use crate::maintenance::{bgp_advice, layer2_advice};
+use crate::maintenance::{Handover, bgp_advice, handovers};
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
@@ -41,6 +41,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         for family in IpFamily::ALL {
             check_default_route(snapshot, report, family, found);
         }
+        check_owned_addresses(snapshot, ironlb, report, details, found);
         check_maintenance(snapshot, report, details, found);
     }
 
@@ -96,7 +97,30 @@ fn may_be_on_link(report: &SpeakerReport, gateway: IpAddr) -> bool {
     is_link_local || report.interfaces.iter().flat_map(|nic| &nic.prefixes).any(|subnet| subnet.contains(&gateway))
 }
 
-/// What the reboot of a cordoned or drained node would interrupt.
+/// The Layer 2 addresses that a cordoned or drained node has not handed over.
+fn check_owned_addresses(
+    snapshot: &Snapshot,
+    ironlb: &Installation,
+    report: &SpeakerReport,
+    details: &SpeakerDetails,
+    found: &mut Findings,
+) {
+    let node = snapshot.nodes.get(&report.node);
+    let Some(node) = node.filter(|node| node.cordoned || node.drain.is_some()) else { return };
+    let is_drained = node.drain.is_some();
+    let exclude_label = ironlb.daemon_set.as_ref().map(|set| ExcludeLabel::from_arguments(&set.arguments));
+
+    for (handover, vips) in handovers(snapshot, report, exclude_label.unwrap_or_default()) {
+        let mut state = format!("it keeps {}", named(vips.iter()));
+        if handover == Handover::Possible && !is_drained {
+            state += &format!(", because {}", why_addresses_stay(report, details));
+        }
+        let advice = handover.advice(is_drained, "NODE");
+        found.add(Reason::RebootNotSafe, object(&node.name), format!("{state}; {advice}"));
+    }
+}
+
+/// What else the reboot of a cordoned or drained node would interrupt.
 fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &SpeakerDetails, found: &mut Findings) {
     let node = object(&report.node);
     let is_cordoned = snapshot.nodes.get(&report.node).is_some_and(|node| node.cordoned);
@@ -105,10 +129,6 @@ fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &Spea
     }
     if let Some(cause) = &details.drain {
         found.add(Reason::NodeDrained, &node, cause);
-    } else if is_cordoned && !report.owned.is_empty() {
-        let cause = why_addresses_stay(report, details);
-        let message = format!("it keeps {}, because {cause}; {}", named(report.owned.keys()), layer2_advice("NODE"));
-        found.add(Reason::RebootNotSafe, &node, message);
     }
     if !report.bgp.advertised.is_empty()
         && let Some(advice) = snapshot.nodes.get(&report.node).and_then(|node| bgp_advice(node, "NODE"))
