@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
 use ironlb_announce::{ExcludeLabel, Move, rebalance};
-use ironlb_diagnose::counted;
+use ironlb_diagnose::{counted, named, unheard_by};
 use ironlb_k8s::Writer;
 use ironlb_k8s::read_once::{EndpointsOf, read_cluster, read_speaker_set};
 use ironlb_model::well_known::annotation;
@@ -38,7 +39,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let running = args.connection.settings(client).await;
     let snapshot = read_snapshot(client, &running).await?;
     let speakers = read_speaker_set(client, &running.trusted()).await.map_err(|missing| anyhow!("{missing}"))?;
-    let moves = rebalance(&snapshot, ExcludeLabel::from_arguments(&speakers.unwrap_or_default().arguments));
+    let moves = plan(&snapshot, ExcludeLabel::from_arguments(&speakers.unwrap_or_default().arguments));
 
     print_plan(&snapshot, &moves);
     if !args.yes {
@@ -68,7 +69,24 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The moves between the nodes that are heard. The others may be dead, although their reports have not expired yet.
+pub(crate) fn plan(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> {
+    let mut heard = snapshot.clone();
+    for node in unheard_nodes(snapshot) {
+        heard.speakers.entry(node.clone()).and_modify(|report| Arc::make_mut(report).ready = false);
+    }
+    rebalance(&heard, exclude_label)
+}
+
+fn unheard_nodes(snapshot: &Snapshot) -> impl Iterator<Item = &NodeName> {
+    snapshot.speakers.values().filter(|report| unheard_by(snapshot, report).is_some()).map(|report| &report.node)
+}
+
 fn print_plan(snapshot: &Snapshot, moves: &[Move]) {
+    let unheard = named(unheard_nodes(snapshot));
+    if !unheard.is_empty() {
+        println!("Other nodes get no hellos from {unheard}, so no address moves to or from there.\n");
+    }
     if moves.is_empty() {
         println!("Nothing to move: ironlb found no better node for any address.");
         return;

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use ironlb_announce::{ExcludeLabel, Imbalance, Move, rebalance};
+use ironlb_announce::{ExcludeLabel, Imbalance, Move};
 use ironlb_diagnose::ObjectFinding;
 use ironlb_model::{ObjectRef, Reason};
 
 use crate::facts::ClusterFacts;
+use crate::rebalance;
 
 pub(super) fn findings(facts: &ClusterFacts) -> Vec<ObjectFinding> {
     let Some(speakers) = &facts.installation.daemon_set else { return Vec::new() };
-    let moves = rebalance(&facts.snapshot, ExcludeLabel::from_arguments(&speakers.arguments));
+    let moves = rebalance::plan(&facts.snapshot, ExcludeLabel::from_arguments(&speakers.arguments));
 
     let mut found = Vec::new();
     let mut overloaded = BTreeSet::new();

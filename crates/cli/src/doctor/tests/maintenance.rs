@@ -115,3 +115,36 @@ fn excluded_node_takes_over_unless_the_label_is_strict() {
 
     assert_advice(&facts, &["is strict", DOWN]);
 }
+
+#[test]
+fn rebalance_leaves_out_only_the_node_that_is_not_heard() {
+    struct Row {
+        unheard: &'static str,
+        targets: &'static [&'static str],
+    }
+    let mut patch = json!({"Node n3": healthy()["Node n1"], "Speaker n3": healthy()["Speaker n1"]});
+    for node in ["n1", "n3"] {
+        patch[format!("Node {node}")]["metadata"]["labels"]["is"] = node.into();
+    }
+    let preferred = ["n1", "n3"].map(|node| json!({"matchLabels": {"is": node}}));
+    patch["Eip lan"]["spec"]["layer2"]["preferredNodeSelectors"] = json!(preferred);
+
+    for Row { unheard, targets } in [
+        Row { unheard: "n3", targets: &["n1"] },
+        Row { unheard: "n1", targets: &["n3"] },
+        Row { unheard: "n2", targets: &[] },
+    ] {
+        let mut facts = facts(&patch);
+        put_pod(&mut facts, "n2");
+        for report in facts.snapshot.speakers.values_mut().filter(|report| report.node.as_str() != unheard) {
+            let lan = Arc::make_mut(report).lans.values_mut().next().unwrap();
+            lan.missing = [unheard.into()].into();
+            lan.unexpected.clear();
+        }
+
+        let moves = crate::rebalance::plan(&facts.snapshot, ExcludeLabel::default());
+
+        assert_eq!(moves.iter().map(|one| one.to.as_str()).collect::<Vec<_>>(), targets, "{unheard}");
+        assert_eq!(spread::findings(&facts).len(), targets.len(), "{unheard}");
+    }
+}
