@@ -7,10 +7,11 @@ mod spread;
 mod tcp;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use ironlb_diagnose::ObjectFinding;
 use ironlb_k8s::Clients;
-use ironlb_k8s::read_once::read_endpoints;
+use ironlb_k8s::read_once::EndpointsOf;
 use ironlb_model::{ObjectRef, Reason, ServiceId};
 
 use self::findings::Test;
@@ -19,6 +20,9 @@ use crate::facts::ClusterFacts;
 use crate::output::Output;
 
 pub(crate) use self::findings::Findings;
+
+/// Chosen: twice the timeout of a request. A silent API server costs minutes, and users would give up before.
+const NOTICE_AFTER: Duration = Duration::from_secs(8);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -44,9 +48,15 @@ fn parse_service(text: &str) -> Result<ServiceId, &'static str> {
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
-    let findings = match check_api_server(&clients).await {
-        Some(unreachable) => Findings::with_test(vec![unreachable], Test::WithoutApiServer),
-        None => read_and_test(&args, &clients).await,
+    let notify = || {
+        let (server, seconds) = (&clients.server, NOTICE_AFTER.as_secs());
+        eprintln!(
+            "The API server {server} has not answered all requests after {seconds} s; trying for as long as it accepts connections."
+        );
+    };
+    let findings = match notify_if_slow(read(&args.connection, &clients), notify).await {
+        Ok(facts) => check_and_test(&args, &facts).await,
+        Err(unreachable) => Findings::with_test(vec![*unreachable], Test::WithoutApiServer),
     };
     args.output.print(|| findings.text(), || findings.json())?;
     Ok(findings.exit_code().into())
@@ -60,21 +70,34 @@ async fn check_api_server(clients: &Clients) -> Option<ObjectFinding> {
     Some(ObjectFinding::new(Reason::RequestFailed.name(), format!("API server {}", clients.server), error))
 }
 
-async fn read_and_test(args: &Args, clients: &Clients) -> Findings {
-    let mut facts = ClusterFacts::read_all(&args.connection, clients).await;
-    // The endpoints only add hints and causes, so a failure is no finding.
-    facts.snapshot.endpoints = read_endpoints(&clients.ordinary).await.unwrap_or_default();
+async fn read(connection: &Connection, clients: &Clients) -> Result<ClusterFacts, Box<ObjectFinding>> {
+    if let Some(unreachable) = check_api_server(clients).await {
+        return Err(Box::new(unreachable));
+    }
+    Ok(ClusterFacts::read(connection, clients, EndpointsOf::All).await)
+}
 
+/// The time counts for all requests together, because an API server without etcd still answers the first one.
+async fn notify_if_slow<T>(reading: impl Future<Output = T>, notify: impl FnOnce()) -> T {
+    let mut reading = Box::pin(reading);
+    if let Ok(result) = tokio::time::timeout(NOTICE_AFTER, &mut reading).await {
+        return result;
+    }
+    notify();
+    reading.await
+}
+
+async fn check_and_test(args: &Args, facts: &ClusterFacts) -> Findings {
     if args.no_connect {
-        return examine(&facts);
+        return examine(facts);
     }
 
-    let mut found = check_objects(&facts);
-    let test = connect::test(&facts, args.compare_nodes.as_ref(), &mut found).await;
+    let mut found = check_objects(facts);
+    let test = connect::test(facts, args.compare_nodes.as_ref(), &mut found).await;
     if let Some(service) = &args.compare_nodes
         && test.comparisons().is_empty()
     {
-        found.push(not_compared(service, &facts, &test));
+        found.push(not_compared(service, facts, &test));
     }
     Findings::with_test(found, test)
 }

@@ -24,12 +24,17 @@ pub(crate) struct ClusterFacts {
 }
 
 impl ClusterFacts {
+    /// Reads everything but the endpoints, which are the longest list.
     pub(crate) async fn read_all(connection: &Connection, clients: &Clients) -> Self {
+        Self::read(connection, clients, EndpointsOf::None).await
+    }
+
+    pub(crate) async fn read(connection: &Connection, clients: &Clients, endpoints: EndpointsOf<'_>) -> Self {
         let client = &clients.ordinary;
         let running = connection.settings(client).await;
         let trusted = running.trusted();
         let leader = if running.controller.is_some() { leader(client, &trusted.own).await } else { Ok(None) };
-        let mut view = read_cluster(client, &running.settings, &trusted, EndpointsOf::None).await;
+        let mut view = read_cluster(client, &running.settings, &trusted, endpoints).await;
         let details = read_details(client, &trusted, &mut view).await;
 
         let missing = view.missing.into_iter().chain(running.missing.clone()).chain(leader.clone().err()).collect();

@@ -12,7 +12,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::{StreamExt, stream};
 use ironlb_k8s::client::WatchError;
-use ironlb_k8s::read_once::{POD_LABELS, raw, read_endpoints};
+use ironlb_k8s::read_once::{EndpointsOf, POD_LABELS, raw};
 use ironlb_model::ServiceId;
 use ironlb_translate::POLICY_KEY;
 use jiff::Timestamp;
@@ -50,8 +50,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     );
 
     let clients = args.connection.connect().await?;
-    let mut facts = ClusterFacts::read_all(&args.connection, &clients).await;
-    facts.snapshot.endpoints = read_endpoints(&clients.ordinary).await.unwrap_or_default();
+    let facts = ClusterFacts::read(&args.connection, &clients, EndpointsOf::All).await;
     let (collected, left_out) = collect_files(&clients.ordinary, &facts).await;
     let archive = archive(&name, now, collected)?;
 

@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Output};
 use std::sync::mpsc::{Receiver, channel};
@@ -94,4 +94,21 @@ fn doctor_stops_after_two_attempts_if_no_connection_to_the_api_server_opens() {
     assert!(text.contains(&format!("API server {server}")), "{text}");
     assert_eq!(output.status.code(), Some(3));
     assert!(attempts.try_iter().count() <= 2);
+}
+
+#[test]
+fn doctor_reports_that_it_may_not_list_the_endpoints() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let server = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).for_each(drop);
+            _ = stream.write_all(b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n{\"code\": 403}");
+        }
+    });
+
+    let output = output_of(&["doctor", "--no-connect", "-o", "json"], &server, &json!({}), &[]);
+
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(text.contains("list endpointslices"), "{text}");
 }

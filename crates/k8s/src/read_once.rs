@@ -10,9 +10,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use http::StatusCode;
 use http::header::DATE;
-use ironlb_model::{
-    Controller, EndpointsMap, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot,
-};
+use ironlb_model::{Controller, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -116,12 +114,6 @@ async fn list_slices(client: &Client, endpoints_of: EndpointsOf<'_>) -> Result<A
         EndpointsOf::All => list_all::<EndpointSlices>(client).await,
         EndpointsOf::None => Ok(Arc::new(Store::new(Signal::default()))),
     }
-}
-
-/// The endpoints of all Services. `None` if they cannot be read.
-pub async fn read_endpoints(client: &Client) -> Option<EndpointsMap> {
-    let store = list_all::<EndpointSlices>(client).await.ok()?;
-    Some(store.view().merged())
 }
 
 /// True if the Lease is missing, free, or not renewed in time. False if it cannot be read.

@@ -145,7 +145,7 @@ impl Part {
             Self::Nodes => "list nodes",
             Self::Speakers => "list speakers.ironlb.io",
             Self::SpeakerSummaries => "list speakersummaries.ironlb.io",
-            Self::Endpoints => "list endpointslices.discovery.k8s.io in the Service's namespace",
+            Self::Endpoints => "list endpointslices.discovery.k8s.io",
             Self::OpenElb => {
                 "list deployments.apps, daemonsets.apps, validatingwebhookconfigurations.admissionregistration.k8s.io \
                  and mutatingwebhookconfigurations.admissionregistration.k8s.io in all namespaces, and get configmaps \

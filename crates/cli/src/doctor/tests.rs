@@ -802,3 +802,19 @@ fn range_of_another_lan_names_the_subnets_and_ends_with_the_warning() {
     assert!(text.contains("the nodes are in 192.0.2.0/24\n"), "{text}");
     assert_eq!(text.lines().last(), Some("Review 1 warning above: clients may be affected."));
 }
+
+#[tokio::test(start_paused = true)]
+async fn reading_gets_a_notice_after_8_seconds_and_continues() {
+    for seconds in [7, 9, 300] {
+        let reading = async {
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            "objects"
+        };
+        let mut is_notified = false;
+
+        let result = notify_if_slow(reading, || is_notified = true).await;
+
+        assert_eq!(is_notified, seconds > 8, "{seconds} s");
+        assert_eq!(result, "objects", "{seconds} s");
+    }
+}
