@@ -24,6 +24,10 @@ use crate::finding::{Findings, Installation, ObjectFinding};
 use crate::service::visible_overlay;
 use crate::text::named;
 
+/// Chosen: four connections miss a fault of every second connection in one of 16 tests. Servers ban a source for many
+/// more empty connections.
+const MAX_REPEATS: usize = 3;
+
 /// An announced address, and a TCP port of one of its Services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
@@ -47,9 +51,28 @@ pub struct Untested {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
     pub target: Target,
+    /// That of the first connection that worked, or else of the first one.
     pub outcome: Outcome,
     /// How long the handshake took.
     pub handshake: Duration,
+    /// The outcomes of the other connections to this port.
+    pub others: Vec<Outcome>,
+}
+
+impl Attempt {
+    /// Records one more connection.
+    pub fn add_repeat(&mut self, mut outcome: Outcome, handshake: Duration) {
+        if outcome == Outcome::Works && self.outcome != Outcome::Works {
+            std::mem::swap(&mut self.outcome, &mut outcome);
+            self.handshake = handshake;
+        }
+        self.others.push(outcome);
+    }
+
+    /// True if the port has both worked and failed.
+    fn is_intermittent(&self) -> bool {
+        self.outcome == Outcome::Works && self.others.iter().any(|other| *other != Outcome::Works)
+    }
 }
 
 /// How one connection ended.
@@ -156,6 +179,24 @@ fn interleave_targets(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> 
     ordered
 }
 
+/// The number of further connections for each attempt. The first ports of the addresses share what is left of `limit`.
+#[must_use]
+pub fn plan_repeats(attempts: &[Attempt], limit: usize) -> Vec<usize> {
+    let mut seen = BTreeSet::new();
+    let mut first_ports = Vec::new();
+    for (index, attempt) in attempts.iter().enumerate() {
+        if seen.insert(attempt.target.address.ip()) && attempt.outcome != Outcome::NoRoute {
+            first_ports.push(index);
+        }
+    }
+
+    let mut repeats = vec![0; attempts.len()];
+    for index in first_ports.repeat(MAX_REPEATS).into_iter().take(limit.saturating_sub(attempts.len())) {
+        repeats[index] += 1;
+    }
+    repeats
+}
+
 /// The findings for the attempts and comparisons of a machine with the addresses `own`.
 #[must_use]
 pub fn connection_findings(
@@ -186,6 +227,13 @@ pub fn connection_findings(
         );
     }
 
+    for attempt in attempts.iter().filter(|attempt| attempt.is_intermittent()) {
+        let service = &attempt.target.service;
+        explained_by_comparison.insert(service);
+        let message = describe_intermittent(attempt, comparisons);
+        found.add(Reason::AddressUnreachable, ObjectRef::Service(service.clone()), message);
+    }
+
     for comparison in comparisons {
         let service = &comparison.attempt.target.service;
         if !explained_by_comparison.contains(service)
@@ -203,6 +251,17 @@ pub fn connection_findings(
     }
     check_shared_subnet(snapshot, own, &mut found);
     found.0
+}
+
+fn describe_intermittent(Attempt { target, others, .. }: &Attempt, comparisons: &[Comparison]) -> String {
+    const CAUSES: &str = "check each pod, the pod network and each node that announces the address, and then look for \
+                          a limit on the rate of connections";
+    let failures = others.iter().filter(|outcome| **outcome != Outcome::Works);
+    let errors: BTreeSet<String> = failures.clone().map(ToString::to_string).collect();
+    let comparison = comparisons.iter().find(|one| one.attempt.target.service == target.service);
+    let advice = comparison.and_then(Comparison::advice).unwrap_or_else(|| CAUSES.to_owned());
+    let (failed, all) = (failures.count(), others.len() + 1);
+    format!("{}: {failed} of {all} connections failed ({}); {advice}", target.address, named(errors.iter()))
 }
 
 /// Removes each warning about the nodes of the pods that an answer has refuted, or that an error in `found` repeats.

@@ -40,7 +40,7 @@ pub use checks::findings;
 pub use condition::{condition, is_own_condition};
 pub use connections::{
     Attempt, ComparedNode, Comparison, Outcome, Target, Untested, connection_findings, connection_targets,
-    plan_comparisons, remove_tested_warnings,
+    plan_comparisons, plan_repeats, remove_tested_warnings,
 };
 pub use eip::ready::check_interface;
 pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project_eips};

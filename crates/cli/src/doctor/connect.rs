@@ -1,11 +1,11 @@
 //! Opens the connections of the connection test. It sends no data.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use ironlb_diagnose::{
     Attempt, ComparedNode, Comparison, ObjectFinding, Outcome, Target, connection_findings, connection_targets,
-    plan_comparisons, remove_tested_warnings,
+    plan_comparisons, plan_repeats, remove_tested_warnings,
 };
 use ironlb_model::{Prefix, ServiceId, Snapshot};
 
@@ -17,8 +17,10 @@ use crate::facts::ClusterFacts;
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// Chosen with [`AT_ONCE`]: a connection takes at most 8 s, so the targets take at most 32 s. With three tries for the
 /// comparisons, the test ends within a minute.
-const MAX_TARGETS: usize = 200;
+const MAX_CONNECTIONS: usize = 200;
 const AT_ONCE: usize = 50;
+/// No repeat begins later, so that the repeats also end within those 32 s.
+const REPEAT_UNTIL: Duration = Duration::from_secs(24);
 /// All comparisons run at once. Chosen: each has four sockets, and macOS allows a process 256.
 const MAX_COMPARISONS: usize = 40;
 
@@ -32,9 +34,13 @@ pub(super) async fn test(facts: &ClusterFacts, requested: Option<&ServiceId>, fo
     }
 
     let (mut targets, untested) = connection_targets(snapshot, &facts.installation, requested);
-    let over_limit = targets.len().saturating_sub(MAX_TARGETS);
-    targets.truncate(MAX_TARGETS);
-    let attempts: Vec<Attempt> = futures::stream::iter(targets).map(attempt).buffered(AT_ONCE).collect().await;
+    let over_limit = targets.len().saturating_sub(MAX_CONNECTIONS);
+    targets.truncate(MAX_CONNECTIONS);
+    let deadline = Instant::now() + REPEAT_UNTIL;
+    let mut attempts: Vec<Attempt> = futures::stream::iter(targets).map(attempt).buffered(AT_ONCE).collect().await;
+
+    let counts = plan_repeats(&attempts, MAX_CONNECTIONS);
+    futures::future::join_all(attempts.iter_mut().zip(counts).map(|(one, count)| repeat(one, count, deadline))).await;
 
     let mut comparisons = plan_comparisons(snapshot, &attempts, &own, requested);
     let not_compared = comparisons.len().saturating_sub(MAX_COMPARISONS);
@@ -62,7 +68,17 @@ fn place_in_cluster(snapshot: &Snapshot, own: &[Prefix]) -> Option<String> {
 
 async fn attempt(target: Target) -> Attempt {
     let (outcome, handshake) = tcp::open_and_close(target.address, TIMEOUT).await;
-    Attempt { target, outcome, handshake }
+    Attempt { target, outcome, handshake, others: Vec::new() }
+}
+
+async fn repeat(attempt: &mut Attempt, count: usize, deadline: Instant) {
+    for _ in 0..count {
+        if Instant::now() > deadline {
+            return;
+        }
+        let (outcome, handshake) = tcp::open_and_close(attempt.target.address, TIMEOUT).await;
+        attempt.add_repeat(outcome, handshake);
+    }
 }
 
 /// The tries follow each other, because servers limit the connections that have not logged in yet.

@@ -210,6 +210,7 @@ pub fn plan_comparisons(
 
 fn trigger_of(snapshot: &Snapshot, attempt: &Attempt, attempts: &[Attempt], own: &[Prefix]) -> Option<Trigger> {
     match attempt.outcome {
+        Outcome::Works if attempt.is_intermittent() => Some(Trigger::OnePortFailed),
         Outcome::Works => is_slow(attempt, attempts).then_some(Trigger::Slow),
         // The cause is outside the cluster, so no result could change the advice.
         Outcome::Stalled | Outcome::NoRoute => None,

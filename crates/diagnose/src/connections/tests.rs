@@ -73,7 +73,7 @@ fn attempt(address: &str, outcome: Outcome) -> Attempt {
     let (site, ironlb) = site();
     let (targets, _) = connection_targets(&site, &ironlb, None);
     let target = targets.into_iter().find(|one| one.address.to_string() == address).unwrap();
-    Attempt { target, outcome, handshake: Duration::ZERO }
+    Attempt { target, outcome, handshake: Duration::ZERO, others: Vec::new() }
 }
 
 /// An attempt, and the outcome of each try of its node port.
@@ -253,5 +253,47 @@ fn only_a_bgp_client_in_the_subnet_of_the_nodes_is_warned() {
     ] {
         let found = findings_of(site, &[], &[own.parse().unwrap()]);
         assert_eq!(found.first().map(|one| one.reason), wanted, "{own}");
+    }
+}
+
+#[test]
+fn first_ports_share_the_connections_that_are_left() {
+    struct Row {
+        limit: usize,
+        repeats: [usize; 4],
+    }
+    let attempts = [
+        attempt("10.0.0.1:80", Works),
+        attempt("10.0.1.1:80", Outcome::NoRoute),
+        attempt("10.0.0.2:80", Refused),
+        attempt("10.0.0.1:443", Works),
+    ];
+
+    for Row { limit, repeats } in [
+        Row { limit: 200, repeats: [3, 0, 3, 0] },
+        Row { limit: 7, repeats: [2, 0, 1, 0] },
+        Row { limit: 4, repeats: [0; 4] },
+    ] {
+        assert_eq!(plan_repeats(&attempts, limit), repeats, "limit {limit}");
+    }
+}
+
+#[test]
+fn repeated_port_that_fails_is_one_error() {
+    for ([first, repeats @ ..], wanted) in [
+        ([Works, Refused, Works, Refused], "2 of 4 connections failed (connection refused)"),
+        ([Refused, Works, Works, Works], "1 of 4 connections failed"),
+        ([Refused, Refused, Refused, Refused], "10.0.0.1:80: connection refused"),
+    ] {
+        let mut port = tested("10.0.0.1:80", first, Some(Works));
+        for outcome in repeats {
+            port.attempt.add_repeat(outcome, Duration::ZERO);
+        }
+
+        let found = findings_of(&site().0, &[port], &[]);
+
+        let [finding] = found.as_slice() else { panic!("{wanted}: {found:?}") };
+        assert_eq!(finding.severity, Severity::Error, "{wanted}");
+        assert!(finding.message.contains(wanted), "{finding:?}");
     }
 }
