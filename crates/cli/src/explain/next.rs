@@ -4,7 +4,7 @@ use ironlb_api::names::annotation;
 use ironlb_diagnose::{MAX_NAMED, private_class_advice};
 use ironlb_ipam::NotOurs;
 use ironlb_model::well_known::condition::ANNOUNCED;
-use ironlb_model::{ConditionStatus, Reason};
+use ironlb_model::{ConditionStatus, IpFamily, Reason};
 
 use crate::explain::{Page, words};
 
@@ -27,7 +27,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
             steps.extend(verdict.advice.clone());
         }
         steps.extend(failed_nodes(page));
-        steps.extend(announcement_problem(page));
+        steps.extend(announcement_problem(page).or_else(|| sharer_without_pods(page)));
         steps.extend(kube_proxy_waits(page));
         steps.extend(conflicts(page));
         if steps.is_empty() && !page.explanation.issues.is_empty() {
@@ -122,6 +122,14 @@ fn announcement_problem(page: &Page<'_>) -> Option<String> {
     // A node answers for such an address, but clients may have no route to it.
     let reason = Reason::AddressOutsideSubnet;
     (condition.reason == reason).then(|| format!("{reason}: {}", reason.fix()))
+}
+
+/// The conditions do not show this, because the address stays announced for its other Services.
+fn sharer_without_pods(page: &Page<'_>) -> Option<String> {
+    let endpoints = page.explanation.endpoints.as_ref().filter(|_| !page.explanation.service.is_always_announced)?;
+    let mut shared = page.explanation.vips.iter().filter(|one| !one.others.is_empty()).map(|one| one.vip.address);
+    let address = shared.find(|address| !endpoints.any_usable(IpFamily::of(*address)))?;
+    Some(format!("{}: no pod is ready, so this Service's ports of {address} fail; check its pods", Reason::NoEndpoints))
 }
 
 /// A speaker reports `NotYetAnnounced` only while it waits for kube-proxy.

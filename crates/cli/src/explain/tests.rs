@@ -483,3 +483,18 @@ fn a_condition_without_a_message_ends_with_its_reason() {
     let text = page(&objects(&[web("", "", status)]));
     assert!(text.contains("is True: OptInAnnotation\n"), "{text}");
 }
+
+/// The Services `web` and `other` have 10.0.0.1, and `web` has no pods.
+fn with_shared_address() -> Snapshot {
+    let request = ", loadBalancerIP: 10.0.0.1";
+    let other = service("shop", "other", "", request, HELD).replace("port: 80", "port: 81");
+    let owner = speaker("n1", "{vip: 10.0.0.1, interface: eth0}", "");
+    objects(&[web("", request, HELD), other, default_eip("pool", "10.0.0.1-10.0.0.2"), node("n1"), owner, slice("")])
+}
+
+#[test]
+fn missing_pods_of_a_sharer_are_the_next_step() {
+    let text = page(&with_shared_address());
+
+    assert!(text.contains("NoEndpoints: no pod is ready"), "{text}");
+}

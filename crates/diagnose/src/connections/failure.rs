@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport, TrafficPolicy};
+use ironlb_model::{Eip, IpFamily, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport, TrafficPolicy};
 
 use super::{
     Attempt, Comparison, Outcome, has_working_sibling, is_allowed_source, is_on_link, other_default_interface,
@@ -103,6 +103,11 @@ impl Failure<'_> {
             let cause = "the Service has ironlb.io/announce: Always, so it may have no ready pod; \
                          check that its pods or other software on the nodes accept connections";
             return (Reason::AddressUnreachable, cause.to_owned());
+        }
+        // A shared address stays announced for its other Services.
+        let endpoints = self.snapshot.endpoints.get(&self.attempt.target.service);
+        if endpoints.is_some_and(|all| !all.any_usable(IpFamily::of(self.vip()))) {
+            return (Reason::NoEndpoints, "the Service has no ready pod".to_owned());
         }
         (
             Reason::ServiceUnreachable,

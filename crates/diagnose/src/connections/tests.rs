@@ -297,3 +297,13 @@ fn repeated_port_that_fails_is_one_error() {
         assert!(finding.message.contains(wanted), "{finding:?}");
     }
 }
+
+#[test]
+fn refused_port_of_a_service_without_pods_has_no_endpoints() {
+    let mut site = site().0;
+    put_pods(&mut site, &ServiceId::new("n", "a"), &[]);
+
+    let found = findings_of(&site, &[tested("10.0.0.1:80", Refused, Some(Refused))], &[]);
+
+    assert_eq!(found[0].reason, Reason::NoEndpoints);
+}
