@@ -120,8 +120,31 @@ impl<'a> Causes<'a> {
                 .or_else(|| self.cause_in_incomplete_report(vip.address)),
             Some(Reason::NodeNotSelected) => of_eip(),
             Some(Reason::NodeNotOnSubnet | Reason::InterfaceNotFound) => self.cause_on_subnet(vip, protocol),
+            Some(Reason::NoBgpPeer) => self.duplicate_peer(vip, eip),
+            Some(Reason::BgpSessionDown) if !self.has_possible_session(vip, eip) => self.duplicate_peer(vip, eip),
             Some(_) => None,
         }
+    }
+
+    /// True if some node has a session for this Eip, or tries to open one.
+    fn has_possible_session(&self, vip: &Vip, eip: &Eip) -> bool {
+        self.speakers_of(vip).any(|SpeakerReport { bgp, .. }| {
+            let mut peers = bgp.established.keys().chain(bgp.down.keys());
+            peers.any(|peer| eip.routes.allows(peer) && !bgp.refused.contains_key(peer))
+        })
+    }
+
+    /// The node that reports `NoBgpPeer` may be one that no BgpPeer was meant to select.
+    fn duplicate_peer(&self, vip: &Vip, eip: &Eip) -> Option<Found> {
+        self.speakers_of(vip).find_map(|SpeakerReport { node, bgp, .. }| {
+            let mut allowed = bgp.refused.iter().filter(|(peer, _)| eip.routes.allows(peer));
+            let (peer, reason) = allowed.find(|(_, reason)| **reason == Reason::DuplicateNeighbor)?;
+            let message = format!(
+                "{node}: {reason}: BgpPeer {peer} is ignored, because another BgpPeer has the same neighbor; \
+                 change their spec.nodeSelector"
+            );
+            Some((Reason::NoBgpPeer, message))
+        })
     }
 
     /// The cause in Layer 2 if interfaces have the subnet of the vip, and none of them is usable.

@@ -338,3 +338,28 @@ fn router_in_another_subnet_changes_the_fix() {
         assert_eq!(finding["fix"].as_str().unwrap().contains(text), is_named, "{patch}: {finding}");
     }
 }
+
+#[test]
+fn service_names_the_duplicate_peer_instead_of_a_node_without_peers() {
+    let mut patch = with_session(&json!({"state": "IDLE", "bfd": null, "reason": "DuplicateNeighbor"}));
+    patch["Speaker n1"]["status"]["bgp"]["advertised"] = json!([]);
+    let withheld = json!([{"vip": "10.0.0.1", "reason": "NoBgpPeer", "message": "m"}]);
+    patch["Speaker n2"] = json!({"status": {"bgp": null, "withheld": withheld}});
+
+    let text = examine(&facts(&patch)).text().to_string();
+
+    assert!(text.contains("shop/far: no node announces the address (n1: DuplicateNeighbor: BgpPeer leaf"), "{text}");
+}
+
+#[test]
+fn service_names_the_duplicate_peer_instead_of_its_missing_session() {
+    let mut patch = with_session(&json!({"state": "IDLE", "bfd": null, "reason": "DuplicateNeighbor"}));
+    patch["Speaker n1"]["status"]["bgp"]["advertised"] = json!([]);
+    patch["Speaker n1"]["status"]["withheld"] =
+        json!([{"vip": "10.0.0.1", "reason": "BgpSessionDown", "message": "m"}]);
+    patch["Speaker n2"] = json!({"status": {"bgp": null}});
+
+    let text = examine(&facts(&patch)).text().to_string();
+
+    assert!(text.contains("shop/far: no node announces the address (n1: DuplicateNeighbor: BgpPeer leaf"), "{text}");
+}
