@@ -4,24 +4,27 @@ mod next;
 mod text;
 mod words;
 
+use std::net::IpAddr;
+
 use anyhow::bail;
 use ironlb_diagnose::{Explanation, explain_with};
 use ironlb_k8s::read_once::{EndpointsOf, leader, read_cluster, read_speaker_set};
-use ironlb_model::{ExcludeLabel, Leader, Missing, Part, ServiceId, Snapshot};
+use ironlb_model::{ExcludeLabel, Leader, Missing, Part, Pools, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running};
-use crate::output::print;
+use crate::output::{Screen, print};
+use crate::tone::Tone;
 
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("namespace", |flag| flag.help(
     "The Service's namespace. Defaults to the namespace of the kubeconfig context"
 )))]
 pub(crate) struct Args {
-    /// The resource type (service or svc), optionally with the name, as in svc/web.
+    /// What to explain (service, svc or address), optionally with the name, as in svc/web.
     #[arg(value_name = "TYPE[/NAME]")]
     kind: String,
 
-    /// The Service, as NAME or as NAMESPACE/NAME.
+    /// The Service, as NAME or as NAMESPACE/NAME, or the IP address.
     name: Option<String>,
 
     #[command(flatten)]
@@ -56,10 +59,14 @@ impl Page<'_> {
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let clients = args.connection.connect().await?;
     let client = &clients.ordinary;
-    let id = service_id(&args, client.default_namespace())?;
+    let query = query(&args, client.default_namespace())?;
+    let endpoints = match &query {
+        Query::Service(id) => EndpointsOf::One(id),
+        Query::Address(_) => EndpointsOf::All,
+    };
 
     let running = args.connection.settings(client).await;
-    let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::One(&id)).await;
+    let view = read_cluster(client, &running.settings, &running.trusted(), endpoints).await;
     let has_no_deployment = running.controller.is_none() && running.missing.is_none();
     let leader = if has_no_deployment { leader(client, &running.trusted().own).await.ok().flatten() } else { None };
     let missing: Vec<Missing> = view.missing.into_iter().chain(running.missing.clone()).collect();
@@ -67,22 +74,79 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let speakers = read_speaker_set(client, &running.trusted()).await.ok().flatten();
     let exclude_label = ExcludeLabel::from_arguments(&speakers.unwrap_or_default().arguments);
 
-    let Some(explanation) = explain_with(&view.snapshot, &id, exclude_label) else {
-        bail!("{}", nothing_to_explain(&id, &view.snapshot, &missing, &clients.server));
+    let services = match query {
+        Query::Service(id) => vec![id],
+        Query::Address(address) => {
+            let services = services_with(address, &view.snapshot);
+            if services.is_empty() {
+                return Ok(print(&unused_address(address, &view.snapshot, &missing)?.colored())?);
+            }
+            services
+        }
     };
-    let page = Page { explanation: &explanation, running: &running, leader: leader.as_ref(), missing: &missing };
-    Ok(print(&text::render(&page).colored())?)
+
+    let mut pages = Vec::new();
+    for id in &services {
+        let Some(explanation) = explain_with(&view.snapshot, id, exclude_label) else {
+            bail!("{}", nothing_to_explain(id, &view.snapshot, &missing, &clients.server));
+        };
+        let page = Page { explanation: &explanation, running: &running, leader: leader.as_ref(), missing: &missing };
+        pages.push(text::render(&page).colored());
+    }
+    Ok(print(&pages.join("\n"))?)
 }
 
-fn service_id(args: &Args, default_namespace: &str) -> anyhow::Result<ServiceId> {
+/// What the user asks about.
+#[derive(Debug, PartialEq, Eq)]
+enum Query {
+    Service(ServiceId),
+    Address(IpAddr),
+}
+
+fn query(args: &Args, default_namespace: &str) -> anyhow::Result<Query> {
     let kind_and_name = match &args.name {
         Some(name) => Some((args.kind.as_str(), name.as_str())),
         None => args.kind.split_once('/'),
     };
-    let Some(("service" | "services" | "svc", name)) = kind_and_name else {
-        bail!("specify a Service: expected svc/NAME, service NAME, or service NAMESPACE/NAME");
-    };
+    match kind_and_name {
+        Some(("service" | "services" | "svc", name)) => service_id(args, name, default_namespace).map(Query::Service),
+        Some(("address", text)) => {
+            let Ok(address) = text.parse() else {
+                bail!("invalid address \"{text}\": expected an IP address without a port or a prefix length");
+            };
+            Ok(Query::Address(address))
+        }
+        _ => bail!("specify what to explain: expected svc/NAME, service NAME, service NAMESPACE/NAME, or address IP"),
+    }
+}
 
+/// The Services whose status shows the address, also those of another load balancer.
+fn services_with(address: IpAddr, snapshot: &Snapshot) -> Vec<ServiceId> {
+    let holders = snapshot.services.values().filter(|service| service.addresses().any(|held| held == address));
+    holders.map(|service| service.id.clone()).collect()
+}
+
+/// The answer for an address that no Service has. Fails if the Services or the Eips could not be read.
+fn unused_address(address: IpAddr, snapshot: &Snapshot, missing: &[Missing]) -> anyhow::Result<Screen> {
+    if let Some(missing) = missing.iter().find(|missing| matches!(missing.part, Part::Services | Part::Eips)) {
+        bail!("cannot search for {address}: {missing}");
+    }
+
+    let pools = Pools::new(snapshot);
+    let text = match pools.spanning(address) {
+        Some(index) => format!(
+            "{address} is in Eip {}, but no Service has it, so ironlb does not announce it. \
+             Run `ironlb status` to list the Services that lack an address.",
+            pools.eip(index).name
+        ),
+        None => format!("No Eip has {address}, and no load balancer has given it to a Service of this cluster."),
+    };
+    let mut screen = Screen::default();
+    screen.line(Tone::Plain, &text);
+    Ok(screen)
+}
+
+fn service_id(args: &Args, name: &str, default_namespace: &str) -> anyhow::Result<ServiceId> {
     let namespace = args.connection.namespace();
     if !name.contains('/') {
         return Ok(ServiceId::new(namespace.unwrap_or(default_namespace), name));

@@ -45,9 +45,9 @@ enum Command {
     #[cfg(target_os = "linux")]
     #[command(flatten)]
     InPod(in_pods::Command),
-    /// Explain how a Service got its addresses, or why it has none.
+    /// Explain how a Service got its addresses, why it has none, or which Services have an IP address.
     #[command(after_help = help_footer(
-        &["explain svc/web -n shop", "explain service shop/web"],
+        &["explain svc/web -n shop", "explain service shop/web", "explain address 192.0.2.10"],
         "command-line.md#explain",
     ))]
     Explain(explain::Args),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ironlb_diagnose::explain;
 use ironlb_model::{Controller, Missing, Part, Settings, Snapshot};
+use ironlb_testkit::ip;
 use ironlb_translate as translate;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -409,15 +410,51 @@ fn parts_that_may_not_be_read_are_left_out() {
     insta::assert_snapshot!(page_with(&cluster, &running(), &hidden));
 }
 
+fn parsed(line: &str) -> Result<Query, String> {
+    use clap::Parser;
+    let line = format!("ironlb explain {line}");
+    let crate::Command::Explain(args) = crate::Cli::parse_from(line.split(' ')).command else {
+        panic!("{line} is another command");
+    };
+    query(&args, "default").map_err(|error| error.to_string())
+}
+
+#[test]
+fn address_is_an_ip_address_without_a_port() {
+    assert_eq!(parsed("address FD00:0::1"), Ok(Query::Address(ip("fd00::1"))));
+    assert!(parsed("address 10.0.0.1:80").unwrap_err().contains("without a port"));
+}
+
+#[test]
+fn address_leads_to_each_of_its_services() {
+    let found = services_with(ip("10.0.0.1"), &with_shared_address());
+
+    assert_eq!(found, ["other", "web"].map(|name| ServiceId::new("shop", name)));
+}
+
+#[test]
+fn unused_address_leads_to_its_eip_or_to_none() {
+    for (address, wanted) in [("10.0.0.2", "is in Eip pool"), ("10.0.0.3", "No Eip has 10.0.0.3")] {
+        let text = unused_address(ip(address), &with_shared_address(), &[]).unwrap().to_string();
+
+        assert!(text.contains(wanted), "{text}");
+    }
+}
+
+#[test]
+fn address_is_not_called_unused_if_a_list_is_missing() {
+    for part in [Part::Services, Part::Eips] {
+        let missing = Missing { part, error: String::new(), is_forbidden: true, is_not_found: false };
+
+        assert!(unused_address(ip("10.0.0.1"), &Snapshot::default(), &[missing]).is_err(), "{part:?}");
+    }
+}
+
 #[test]
 fn the_namespace_is_in_the_name_or_in_a_flag() {
-    let given = |line: &str| {
-        use clap::Parser;
-        let line = format!("ironlb explain {line}");
-        let crate::Command::Explain(args) = crate::Cli::parse_from(line.split(' ')).command else {
-            panic!("{line} is another command");
-        };
-        service_id(&args, "default").map(|id| id.to_string()).map_err(|error| error.to_string())
+    let given = |line: &str| -> Result<String, String> {
+        let Query::Service(id) = parsed(line)? else { panic!("{line} names no Service") };
+        Ok(id.to_string())
     };
 
     assert_eq!(given("service shop/web"), Ok("shop/web".to_owned()));

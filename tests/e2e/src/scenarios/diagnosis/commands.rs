@@ -26,7 +26,7 @@ const SECRET: &str = "t0p-secret";
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     fabric::start(ns, Protection::PLAIN).await?;
-    ns.serve_web(1).await?;
+    let vip = ns.serve_web(1).await?;
     ns.apply(&fabric::object(ns, "Eip", &ns.prefixed("routed"), json!({"address": "172.22.0.140-172.22.0.141"})))
         .await?;
     ns.apply(&manifests::service("sticky", &ns.prefixed("routed"), "sessionAffinity: ClientIP")).await?;
@@ -35,6 +35,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let explained = exec(ns, &format!("explain service {}/web", ns.name()), 0).await?;
     contains(&explained, &["from Deployment ironlb-system/ironlb-controller", "endpoints: 1 of 1 ready"])?;
     ensure!(!explained.contains("Left out"), "{explained}");
+    let by_address = exec(ns, &format!("explain address {vip}"), 0).await?;
+    contains(&by_address, &[&format!("Service {}/web", ns.name()), "endpoints: 1 of 1 ready"])?;
     let sessions = exec(ns, "bgp", 0).await?;
     ensure!(sessions.matches("ESTABLISHED").count() == site.nodes().len() * site.routers().len(), "{sessions}");
     let advice = exec(ns, "doctor", 0).await?;
