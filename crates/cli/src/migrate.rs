@@ -31,7 +31,7 @@ const DIFFERS: u8 = 3;
 
 const AS_APPLIED: &str = "as in the cluster";
 
-const WIDER_EXPOSURE: &str = "Wider exposure (review or correct the Eips, then pass --accept-wider-exposure)";
+const WIDER_EXPOSURE: &str = "Wider exposure (review or correct each case, then pass --accept-wider-exposure)";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -61,7 +61,8 @@ pub(crate) struct Args {
     #[arg(long)]
     check: bool,
 
-    /// Pass the check even if the converted configuration announces addresses or routes where MetalLB does not.
+    /// Pass the check even if a Service gains an address, or ironlb announces addresses or routes where MetalLB does
+    /// not.
     #[arg(long, requires = "check")]
     accept_wider_exposure: bool,
 
@@ -316,14 +317,15 @@ async fn check_before(
     screen.line(Tone::Plain, &format!("  {} records the addresses for the check after the migration", path.display()));
 
     let interfaces = check::interfaces(&snapshot, is_installed);
-    let exposure = check::wider_exposure(converted, args.accept_wider_exposure);
+    let rows = check::before(&record, snapshot);
+    let exposure = check::wider_exposure(converted, &rows, args.accept_wider_exposure);
     let sections = [
         ("Applied objects", applied),
         ("Interfaces", interfaces),
         (WIDER_EXPOSURE, exposure),
         ("MetalLB's controller", controller),
     ];
-    Ok(show_comparison(&check::before(&record, snapshot), &sections, Phase::Before, screen))
+    Ok(show_comparison(&rows, &sections, Phase::Before, screen))
 }
 
 /// Adds what the cluster does not have yet. Returns the sources of the Eips and of the settings.
@@ -405,7 +407,7 @@ type Section = (&'static str, Vec<(Severity, String)>);
 fn show_comparison(rows: &[Row], sections: &[Section], phase: Phase, screen: &mut Screen) -> bool {
     let mut table =
         Table::new(&["SERVICE", "BEFORE", if phase == Phase::Before { "WITH IRONLB" } else { "NOW" }, "RESULT"]);
-    for Row { service, before, after, severity, result } in rows {
+    for Row { service, before, after, severity, result, .. } in rows {
         table.row(Tone::of(*severity), [service.to_string(), joined(before, ","), joined(after, ","), result.clone()]);
     }
     screen.line(Tone::Plain, "");
@@ -425,7 +427,11 @@ fn show_comparison(rows: &[Row], sections: &[Section], phase: Phase, screen: &mu
 
     let all = counted(rows.len(), "Service");
     let problems = counted(bad, "problem");
+    let gaining = rows.iter().filter(|row| row.gain.is_some()).count();
     let summary = match (bad, phase) {
+        (0, Phase::Before) if gaining > 0 => {
+            format!("Checked {all}: no address is lost, and {} will gain one.", counted(gaining, "Service"))
+        }
         (0, Phase::Before) => format!("Checked {all}: addresses and address sharing will not change."),
         (0, Phase::After) => format!("Checked {all}: no address has changed. Announced: {}.", count(Severity::Info)),
         (_, Phase::Before) => format!("Checked {all}: fix {problems} before you stop MetalLB."),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ironlb_diagnose::{AddressState, check_interface, counted, overview};
 use ironlb_ipam::{Overlay, RefusalCause, ServiceVerdict, Verdict, plan};
+use ironlb_model::well_known::annotation;
 use ironlb_model::{
     AddressRange, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Pools, Product, Reason, ReportedInterface,
     ServiceId, ServiceSelection, Severity, Snapshot, is_subnet,
@@ -96,6 +97,8 @@ pub struct Row {
     /// `Error` if the user must act.
     pub severity: Severity,
     pub result: String,
+    /// Describes the address that the Service will get in addition to those that it has.
+    pub gain: Option<String>,
 }
 
 /// What ironlb will do with these Services when MetalLB is gone.
@@ -108,7 +111,8 @@ pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
         let Some(before) = record.0.get(&service.id) else { continue };
         let after = verdict.addresses().collect();
         let (severity, result) = predict_result(verdict, before, &after);
-        rows.push(Row { service: service.id.clone(), before: before.clone(), after, severity, result });
+        let gain = describe_gain(&service.id, verdict, before);
+        rows.push(Row { service: service.id.clone(), before: before.clone(), after, severity, result, gain });
     }
 
     let held = plan.services.iter().flat_map(|one| one.verdict.addresses().map(|address| (address, &one.service.id)));
@@ -140,6 +144,25 @@ fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet
     }
 }
 
+/// MetalLB takes all addresses of a Service from one pool, but ironlb chooses an Eip for each IP family.
+fn describe_gain(service: &ServiceId, verdict: &Verdict, before: &BTreeSet<IpAddr>) -> Option<String> {
+    let kept = verdict.vips.iter().find(|vip| before.contains(&vip.address))?;
+    let gained = verdict.vips.iter().find(|vip| !before.contains(&vip.address))?;
+    let eip = gained.eip.as_ref()?;
+
+    let advice = match &kept.eip {
+        // `SingleStack` would also remove a cluster IP that clients may use.
+        Some(old) if old != eip => format!(
+            "to use only its current pool, run `kubectl -n {} annotate --overwrite service {} {}={old}`",
+            service.namespace,
+            service.name,
+            annotation::EIP
+        ),
+        _ => "check that your firewall and its loadBalancerSourceRanges cover this IP family".to_owned(),
+    };
+    Some(format!("Service {service} gains {} from Eip {eip}: {advice}", gained.address))
+}
+
 /// Whether these Services still have their addresses, and whether ironlb announces them.
 pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
     let overlay = Overlay::default();
@@ -166,7 +189,7 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
         } else {
             (Severity::Error, format!("NOT SERVED: {explain}"))
         };
-        rows.push(Row { service: id.clone(), before: before.clone(), after, severity, result });
+        rows.push(Row { service: id.clone(), before: before.clone(), after, severity, result, gain: None });
     }
 
     let held = overview.addresses.iter().map(|state| (state.address, &state.service));
@@ -316,11 +339,13 @@ fn with_sharing<'a>(
     rows
 }
 
-/// A line for each loss that widens exposure. Only the user can accept one, because MetalLB's objects still show the
-/// loss after the user has corrected the Eip.
-pub fn wider_exposure(converted: &Converted, is_accepted: bool) -> Vec<(Severity, String)> {
+/// A line for each loss that widens exposure, and for each Service that gains an address. Only the user can accept a
+/// loss, because MetalLB's objects still show it after the user has corrected the Eip.
+pub fn wider_exposure(converted: &Converted, rows: &[Row], is_accepted: bool) -> Vec<(Severity, String)> {
     let severity = if is_accepted { Severity::Warning } else { Severity::Error };
-    converted.notes.iter().filter(|note| note.widens_exposure).map(|note| (severity, note.to_string())).collect()
+    let losses = converted.notes.iter().filter(|note| note.widens_exposure).map(ToString::to_string);
+    let gains = rows.iter().filter_map(|row| row.gain.clone());
+    losses.chain(gains).map(|text| (severity, text)).collect()
 }
 
 /// True if the cluster has Eips, and none of them has an address of MetalLB's pools.

@@ -181,7 +181,7 @@ fn only_a_loss_that_widens_exposure_fails_the_check_until_it_is_accepted() {
         let converted = of_files(&[("f.yaml", &text)], Some(&cluster));
 
         for (is_accepted, severity) in [(false, Severity::Error), (true, Severity::Warning)] {
-            match (wider_exposure(&converted, is_accepted).as_slice(), wanted) {
+            match (wider_exposure(&converted, &[], is_accepted).as_slice(), wanted) {
                 ([], None) => {}
                 ([(found, line)], Some(wanted)) if *found == severity && line.contains(wanted) => {}
                 (lines, _) => panic!("{advertisements:?}: wanted {severity:?} {wanted:?}, got {lines:?}"),
@@ -212,7 +212,7 @@ fn a_lost_aggregate_widens_exposure_for_a_peer_that_gets_no_host_routes() {
         let hosts = format!("BGPAdvertisement h {{communities: ['65535:65281'], peers: [{host_routes_to}]}}");
         let text = yaml(&[pool, PEER, &aggregate, &hosts]);
 
-        let lines = wider_exposure(&of_files(&[("f.yaml", &text)], Some(&without_local_services)), false);
+        let lines = wider_exposure(&of_files(&[("f.yaml", &text)], Some(&without_local_services)), &[], false);
 
         assert_eq!(lines.len(), wanted_lines, "{text}\n{lines:?}");
         assert!(lines.iter().all(|(_, line)| line.contains("peer r gets host routes")), "{lines:?}");

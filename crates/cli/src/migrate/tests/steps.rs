@@ -63,6 +63,9 @@ struct Site<'a> {
     /// Lines of the form `KIND NAME SPEC`.
     applied: &'a [&'a str],
     forbidden: &'a [Part],
+    /// Changes each Service.
+    edit_service: fn(&mut Value),
+    accepts_wider_exposure: bool,
 }
 
 impl Default for Site<'_> {
@@ -75,6 +78,8 @@ impl Default for Site<'_> {
             addresses: &["198.51.100.7"],
             applied: &[POOL, CONF, PEER],
             forbidden: &[],
+            edit_service: |_| {},
+            accepts_wider_exposure: true,
         }
     }
 }
@@ -99,11 +104,12 @@ impl Site<'_> {
         }
         for (number, address) in self.addresses.iter().enumerate() {
             let family = if address.contains(':') { "IPv6" } else { "IPv4" };
-            let service = json!({
+            let mut service = json!({
                 "metadata": {"namespace": "shop", "name": format!("web{number}")},
                 "spec": {"type": "LoadBalancer", "ipFamilies": [family], "ports": [{"port": 80}]},
                 "status": {"loadBalancer": {"ingress": [{"ip": address}]}},
             });
+            (self.edit_service)(&mut service);
             let service = read(service, translate::service);
             snapshot.services.insert(service.id.clone(), service);
         }
@@ -141,7 +147,8 @@ impl Site<'_> {
             args: Args,
         }
         let directory = tempfile::tempdir()?;
-        let mut args = Line::parse_from(["metallb", "--check", "--accept-wider-exposure"]).args;
+        let mut args = Line::parse_from(["metallb", "--check"]).args;
+        args.accept_wider_exposure = self.accepts_wider_exposure;
         args.output_dir = directory.path().to_owned();
         let client =
             client_that_lists(if self.has_metallb_controller { metallb_with_controller } else { self.metallb });
@@ -351,4 +358,67 @@ async fn check_of_no_service_passes_and_says_so() {
     assert!(outcome.passes, "{outcome:?}");
     assert!(outcome.text.contains("No Service was checked"), "{outcome:?}");
     assert!(!outcome.text.contains("will not change"), "{outcome:?}");
+}
+
+fn prefer_dual_stack(service: &mut Value) {
+    service["spec"]["ipFamilyPolicy"] = "PreferDualStack".into();
+    service["spec"]["ipFamilies"] = json!(["IPv4", "IPv6"]);
+}
+
+/// Step 1 for a Service with an address of the IPv4 pool. Only the other pool has IPv6.
+fn with_second_family() -> Site<'static> {
+    Site {
+        arguments: None,
+        applied: &[],
+        addresses: &["192.0.2.7"],
+        edit_service: prefer_dual_stack,
+        accepts_wider_exposure: false,
+        ..Site::default()
+    }
+}
+
+#[tokio::test]
+async fn gain_of_an_address_from_any_pool_fails_the_check() {
+    for (address, advice) in
+        [("192.0.2.7", "service web0 ironlb.io/eip=lan"), ("198.51.100.7", "loadBalancerSourceRanges")]
+    {
+        let outcome = Site { addresses: &[address], ..with_second_family() }.check().await.unwrap();
+
+        assert!(!outcome.passes, "{outcome:?}");
+        let (_, section) = outcome.text.split_once("Wider exposure").unwrap();
+        assert!(section.contains("from Eip routed"), "{section}");
+        assert!(section.contains(advice), "{section}");
+    }
+}
+
+#[tokio::test]
+async fn accepted_gain_is_counted_in_the_last_line() {
+    let outcome = Site { accepts_wider_exposure: true, ..with_second_family() }.check().await.unwrap();
+
+    assert!(outcome.passes, "{outcome:?}");
+    assert!(outcome.text.ends_with("no address is lost, and 1 Service will gain one.\n"), "{outcome:?}");
+}
+
+#[tokio::test]
+async fn advised_annotation_prevents_the_gain() {
+    let edit_service = |service: &mut Value| {
+        prefer_dual_stack(service);
+        service["metadata"]["annotations"] = json!({"ironlb.io/eip": "lan"});
+    };
+
+    let outcome = Site { edit_service, ..with_second_family() }.check().await.unwrap();
+
+    assert!(outcome.text.ends_with("will not change.\n"), "{outcome:?}");
+}
+
+#[test]
+fn gained_address_does_not_fail_the_check_after_the_migration() {
+    use ironlb_testkit::*;
+    let web = service("shop/web").dual(ironlb_model::FamilyPolicy::PreferDualStack).holds(&["192.0.2.7", "fd00::7"]);
+    let mut site = snapshot(&[eip("lan", "192.0.2.7"), eip("public", "fd00::7")], &[with_reason(web, "Assigned", 1)]);
+    add_speaker(&mut site, "a", &[("192.0.2.7", "e0"), ("fd00::7", "e0")], &[]);
+
+    let rows = check::after(&Record::parse("shop/web 192.0.2.7").unwrap(), &site);
+
+    assert_eq!(rows[0].severity, Severity::Info, "{rows:?}");
 }
