@@ -159,7 +159,11 @@ pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
 
     // The native mode reaches a distant router without the flag.
     let may_be_distant = !peer.is_internal() && mode.is_none_or(|mode| mode == Mode::Native);
-    if spec.get("ebgpMultiHop").is_true() || may_be_distant {
+    // An internal peer needs no flag either. With `localASN` its session becomes external, and would get a TTL of 1.
+    let has_other_as =
+        mode != Some(Mode::FrrK8s) && spec.get("localASN").number().is_some_and(|asn| Some(asn) != peer.my_asn());
+    let becomes_external = peer.is_internal() && has_other_as && spec.get("interface").text().is_none();
+    if spec.get("ebgpMultiHop").is_true() || may_be_distant || becomes_external {
         converted["ebgpMultihop"] = json!({"enabled": true});
     }
     if spec.get("enableGracefulRestart").is_true() {

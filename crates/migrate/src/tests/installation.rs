@@ -81,3 +81,19 @@ fn a_daemon_set_that_the_controller_would_not_find_gets_a_note() {
     assert!(has_note(&of_lines(&[POOL, &renamed.to_string()]), NOTE));
     assert!(!has_note(&of_lines(&[POOL, &usual]), NOTE));
 }
+
+#[test]
+fn internal_peer_gets_multihop_if_its_local_as_makes_it_external() {
+    for (backend, fields, multihop) in [
+        ("frr", "peerASN: 1, localASN: 9", json!({"enabled": true})),
+        ("frr", "peerASN: 1, localASN: 1", Value::Null),
+        ("frr", "peerASN: 2, localASN: 9", Value::Null),
+        ("frr-k8s", "peerASN: 1, localASN: 9", Value::Null),
+    ] {
+        let peer = format!("BGPPeer r {{myASN: 1, peerAddress: 10.0.0.1, {fields}}}");
+
+        let converted = of_operator(&format!("{{bgpBackend: {backend}}}"), &peer);
+
+        assert_eq!(spec(&converted, "BgpPeer", "r")["ebgpMultihop"], multihop, "{backend} {fields}");
+    }
+}
