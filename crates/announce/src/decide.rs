@@ -28,6 +28,8 @@ pub struct Announcements {
     pub candidacies: BTreeMap<IpAddr, (InterfaceName, Candidacy)>,
     /// The vips in `candidacies` that no node has announced yet. They are probed first.
     pub new: BTreeSet<IpAddr>,
+    /// The new vips that no Service has asked for. This node never takes them over from another host.
+    pub unrequested: BTreeSet<IpAddr>,
     /// The vips that this node may own only while no better node does.
     pub last_resort: BTreeSet<IpAddr>,
     /// The new vips that another host uses, by the interface on which this node would answer.
@@ -92,6 +94,7 @@ pub(crate) fn decide_on(
         withheld: BTreeMap::from_iter(withheld),
         layer2: layer2.owned,
         new: layer2.new,
+        unrequested: vips.iter().filter(|vip| vip.is_new_without_request()).map(|vip| vip.address).collect(),
         last_resort: layer2.last_resort,
         in_conflict: layer2.in_conflict,
         interfaces: layer2.interfaces,

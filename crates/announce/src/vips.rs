@@ -29,6 +29,11 @@ pub struct Vip<'a> {
 }
 
 impl Vip<'_> {
+    /// True if the vip is new, and none of its Services has asked for this address.
+    pub(crate) fn is_new_without_request(&self) -> bool {
+        self.is_new && !self.holders.served.iter().any(|(service, _)| service.asks_for(self.address))
+    }
+
     /// True if Layer 2 decides on the vip. It also gives the reason for a vip without an Eip.
     #[must_use]
     pub fn in_layer2(&self) -> bool {

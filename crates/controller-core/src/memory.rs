@@ -3,7 +3,7 @@
 //! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader
 //! starts with an empty memory and loses only waits: after failed writes, for a contended status, for the Eip of a
 //! restored Service or of a corrected range. It also does not know the addresses of deleted Services, or those
-//! that have just left a node.
+//! that have just left a node, or how many addresses a Service has tried after conflicts.
 
 mod retries;
 mod rewrites;
@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use ironlb_ipam::{
     ConflictMemory, CorrectionWaits, DeletedServices, FloatingAddresses, Overlay, Plan, RefusalCause, RestoreWaits,
+    TryMemory,
 };
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, ServiceId, Snapshot, Timestamp,
@@ -69,6 +70,7 @@ pub struct Memory {
     floating: FloatingAddresses,
     corrections: CorrectionWaits,
     conflicts: ConflictMemory,
+    tries: TryMemory,
     warnings: Warnings,
     sessions: KnownSessions,
     /// The cause in the last Events about OpenELB.
@@ -95,6 +97,7 @@ impl Memory {
             floating: FloatingAddresses::default(),
             corrections: CorrectionWaits::default(),
             conflicts: ConflictMemory::default(),
+            tries: TryMemory::default(),
             warnings: Warnings::default(),
             sessions: KnownSessions::default(),
             openelb_cause: None,
@@ -196,6 +199,7 @@ impl Memory {
         Overlay {
             contended: contended.map(|(service, _)| (service.id.clone(), service.status_writer.clone())).collect(),
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
+            tries: self.tries.observe(snapshot, now),
             waited: self.restores.observe(snapshot, now),
             former: self.deleted.observe(snapshot, now),
             floating: self.floating.observe(snapshot, now),
@@ -210,6 +214,7 @@ impl Memory {
         [
             self.restores.start_waits(plan, now),
             self.corrections.start_waits(&plan.corrections, now),
+            self.tries.count_failures(plan, now),
             self.floating.first_end(),
         ]
         .into_iter()

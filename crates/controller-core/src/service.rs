@@ -153,6 +153,8 @@ fn address_events(service: &Service, verdict: &Verdict) -> Vec<Event> {
         let mut message = format!("released address {address}");
         if verdict.corrected.contains(address) {
             message.push_str(", because it is not in any node's subnet and the range of its Eip was corrected");
+        } else if verdict.left_to_other_hosts.contains(address) {
+            message.push_str(", because a host outside the cluster uses it");
         }
         events.push(event(service, EventType::Normal, Reason::Released, message));
     }

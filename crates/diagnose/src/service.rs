@@ -153,6 +153,12 @@ pub(crate) fn visible_overlay(snapshot: &Snapshot) -> Overlay {
         if shown.reason == Reason::WritesReverted {
             overlay.contended.insert(service.id.clone(), service.status_writer.clone());
         }
+        if shown.reason == Reason::AddressConflict {
+            // A pause affects only a family in which the Service needs an address.
+            for family in IpFamily::ALL {
+                overlay.tries.entry((service.id.clone(), family)).or_default().is_paused = true;
+            }
+        }
         // A Service with an address can still wait for its second, optional family, and its reason does not show that.
         if shown.status != ConditionStatus::True && shown.reason != Reason::WaitingForEip {
             overlay.waited.insert(service.id.clone());

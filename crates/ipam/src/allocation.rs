@@ -268,17 +268,17 @@ impl<'a> Allocation<'a> {
 
     /// A free address that is reserved for the Service.
     pub(crate) fn allocate_reserved(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+        if need.tries.is_paused {
+            return None;
+        }
         for (index, entry) in self.reserved.for_service(service) {
             if !self.precedence.serves_reservation(entry.eip, service, need.family) {
                 continue;
             }
             let avoid_buggy = self.pools.eip(entry.eip).avoid_buggy_ips;
-            if let Some(address) = self.former_address(service, need, &entry.addresses, avoid_buggy) {
-                return Some(Ok((address, entry.eip)));
-            }
-            let part = PoolPart::Reserved(index);
-            let free = self.cursor.lowest_free(part, &entry.addresses, need.family, avoid_buggy, &self.taken);
-            if let Some(address) = free {
+            if let Some(address) =
+                self.choose_free(service, need, PoolPart::Reserved(index), &entry.addresses, avoid_buggy)
+            {
                 return Some(Ok((address, entry.eip)));
             }
         }
@@ -331,7 +331,8 @@ impl<'a> Allocation<'a> {
         Some(NotShared::Limited { eip: limited.name.clone(), sharing: limited.sharing })
     }
 
-    /// A free address of this Eip. Error if the quota of the namespace is used up, or the Eip is full.
+    /// A free address of this Eip. Error if the quota of the namespace is used up, the Eip is full, or the Service
+    /// pauses after conflicts.
     pub(crate) fn allocate_from(
         &mut self,
         eip: EipIndex,
@@ -344,12 +345,15 @@ impl<'a> Allocation<'a> {
         let part = PoolPart::Open(eip);
         let pool = self.reserved.open(self.pools, eip);
         let avoid_buggy = self.pools.eip(eip).avoid_buggy_ips;
-        if let Some(address) = self.former_address(service, need, pool, avoid_buggy) {
+        if need.tries.is_paused {
+            return Err(RefusalCause::PausedAfterConflicts { family });
+        }
+        if let Some(address) = self.choose_free(service, need, part, pool, avoid_buggy) {
             return Ok(address);
         }
-        let free = self.cursor.lowest_free(part, pool, family, avoid_buggy, &self.taken);
-        if let Some(address) = free {
-            return Ok(address);
+        if need.in_conflict.is_some() {
+            // The pause begins with this plan, unless another Eip has room.
+            return Err(RefusalCause::PausedAfterConflicts { family });
         }
 
         let (used, total) = self.cursor.count_used_cached(part, pool, family, avoid_buggy, &self.taken);
@@ -357,6 +361,26 @@ impl<'a> Allocation<'a> {
         let Blockers { in_conflict, floating, reporters } = self.cached_blockers(eip, family);
         let eips = vec![self.precedence.name(eip)];
         Err(RefusalCause::EipFull { eips, used, total, reserved, in_conflict, floating, reporters, not_shared: None })
+    }
+
+    /// A free address of this part, which has the addresses of `pool`.
+    fn choose_free(
+        &mut self,
+        service: &Service,
+        need: &Need,
+        part: PoolPart,
+        pool: &Pool,
+        avoid_buggy: bool,
+    ) -> Option<IpAddr> {
+        let failed = &need.tries.failed;
+        if failed.is_empty()
+            && let Some(former) = self.former_address(service, need, pool, avoid_buggy)
+        {
+            return Some(former);
+        }
+        // The cursor also shows at once that a pool is full.
+        let lowest = self.cursor.lowest_free(part, pool, need.family, avoid_buggy, &self.taken)?;
+        if failed.is_empty() { Some(lowest) } else { self.taken.free_far_from(failed, pool, need.family, avoid_buggy) }
     }
 
     /// The address of the deleted Service with this name, if it is one of the free addresses of `pool`.

@@ -100,6 +100,8 @@ pub enum RefusalCause {
     Reserved { address: IpAddr, eip: EipName, index: usize },
     /// A host outside the cluster uses the requested address.
     InConflict { address: IpAddr, eip: EipName, mac: MacAddr, node: NodeName },
+    /// Other hosts have used the last new addresses of the Service, so it waits before it tries another one.
+    PausedAfterConflicts { family: IpFamily },
     /// Another Service holds the requested address and uses the same port. `port` is none where ironlb does not serve
     /// the other Service.
     RequestTaken { address: IpAddr, by: OtherService, port: Option<Port> },
@@ -210,7 +212,9 @@ impl RefusalCause {
             }
             Self::InfrastructureAddress { .. } | Self::HeldInUse { .. } => Reason::InfrastructureAddress,
             Self::Reserved { .. } => Reason::AddressReserved,
-            Self::InConflict { .. } | Self::HeldInConflict { .. } => Reason::AddressConflict,
+            Self::InConflict { .. } | Self::PausedAfterConflicts { .. } | Self::HeldInConflict { .. } => {
+                Reason::AddressConflict
+            }
             Self::RequestTaken { .. }
             | Self::RequestsSwapped { .. }
             | Self::SharingForbidden { .. }
@@ -411,6 +415,12 @@ impl fmt::Display for RefusalCause {
                 f,
                 "the requested address {address} is reserved for other Services in Eip {eip} \
                  (spec.reservations[{index}]); request another address"
+            ),
+            Self::PausedAfterConflicts { family } => write!(
+                f,
+                "a host outside the cluster answered for each {family} address that this Service has tried, so the \
+                 next try comes after 5 to 60 minutes; to end the pause, exclude the addresses of other hosts from \
+                 the Eip, or name another Eip in the Service's annotation"
             ),
             Self::InConflict { address, eip, mac, node } => write!(
                 f,

@@ -19,11 +19,8 @@ use crate::selection::{check_ours, has_left};
 use crate::sharers::has_reason;
 use crate::sharing::{Clash, SharingState, sharing_state};
 use crate::taken::Taken;
+use crate::tries::Tries;
 use crate::verdict::{Verdict, Vip};
-
-/// A Service gets at most this number of other addresses if other hosts use its new ones. Chosen: a host that answers
-/// for every address must not use up the Eip.
-const REPLACEMENTS: usize = 3;
 
 /// The passes of a plan, in order. `Remembered` also runs first, for the addresses that another controller has cleared.
 /// Each pass looks at every need that is still open.
@@ -49,6 +46,10 @@ pub(crate) struct Need {
     /// The address that the Service held before its status was lost. It comes before any other address.
     pub(crate) remembered: Option<IpAddr>,
     pub(crate) replaces: Vec<IpAddr>,
+    /// The address in `replaces` that another host uses. The Service releases it even if it gets no other.
+    pub(crate) in_conflict: Option<IpAddr>,
+    /// Includes `in_conflict`.
+    pub(crate) tries: Tries,
     /// The first answer of a pass. A refusal stays here even if the Service then gets its remembered address, because
     /// the user must still learn that the request was refused.
     pub(crate) outcome: Option<Result<(), RefusalCause>>,
@@ -57,7 +58,15 @@ pub(crate) struct Need {
 impl Need {
     /// The need for any address in place of this one.
     pub(crate) fn instead_of(old: IpAddr) -> Self {
-        Self { family: IpFamily::of(old), requested: None, remembered: None, replaces: vec![old], outcome: None }
+        Self {
+            family: IpFamily::of(old),
+            requested: None,
+            remembered: None,
+            replaces: vec![old],
+            in_conflict: None,
+            tries: Tries::default(),
+            outcome: None,
+        }
     }
 
     /// True if this pass looks at the need. A Service whose request was refused still gets back the address that it
@@ -273,7 +282,13 @@ impl Draft<'_> {
         // While another load balancer also serves the Service, it gets no new address. An address that it held before
         // its status was lost is not new.
         let outcome = refusal_if_served_by_other(service, view.snapshot).map(Err);
-        Some(Need { family, requested, remembered, replaces, outcome })
+
+        let in_conflict = replaces.iter().copied().find(|held| is_used_by_other_host(service, *held, view));
+        let mut tries = view.overlay.tries.get(&(service.id.clone(), family)).cloned().unwrap_or_default();
+        if let Some(address) = in_conflict {
+            tries.add_failure(address);
+        }
+        Some(Need { family, requested, remembered, replaces, in_conflict, tries, outcome })
     }
 
     /// Notes that an address is kept although the annotation requests another. The note comes first, because the first
@@ -439,15 +454,12 @@ fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -
         && !is_in_named_eip(service, address, view)
 }
 
-/// True if another host uses an address of this Service, no node has announced the address yet, and the Service can get
-/// another one. A Service that requested the address, also through `spec.externalIPs`, keeps it.
+/// True if another host uses an address of this Service, no node has announced the address yet, and the Service has not
+/// asked for it.
 fn is_used_by_other_host(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
-    let is_earlier = |other: &&IpAddr| **other != address && IpFamily::of(**other) == IpFamily::of(address);
     view.taken.is_in_conflict(address)
         && service.record.unannounced.contains(&address)
-        && !service.requested.contains(&address)
-        && !service.external_ips.contains(&address)
-        && service.record.unannounced.iter().filter(is_earlier).count() < REPLACEMENTS
+        && !service.asks_for(address)
         && !view.snapshot.speakers.values().any(|report| report.owned.contains_key(&address))
 }
 

@@ -59,6 +59,7 @@ mod sharers;
 mod sharing;
 mod taken;
 mod trace;
+mod tries;
 mod verdict;
 
 pub use allocatable::AllocatablePools;
@@ -79,6 +80,7 @@ pub use restore::RestoreWaits;
 pub use selection::{NotOurs, check_ours, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipFinding, EipReport, LostAddress, Sought, trace};
+pub use tries::{Tries, TryMemory};
 pub use verdict::{ServiceVerdict, Verdict, Vip};
 
 #[cfg(test)]

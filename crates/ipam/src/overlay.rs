@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use ironlb_model::{IpFamily, MacAddr, NodeName, ServiceId};
 
+use crate::tries::Tries;
+
 /// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this
 /// time, and a copied manifest does not wait for long.
 pub(crate) const RESTORE_WAIT: Duration = Duration::from_mins(5);
@@ -29,6 +31,8 @@ pub struct Overlay {
     pub contended: BTreeMap<ServiceId, Option<String>>,
     /// Addresses that a host outside the cluster uses, whatever `conflictDetection` of their Eip says.
     pub conflicts: BTreeMap<IpAddr, AddressConflict>,
+    /// The Services whose last new address of a family was in conflict.
+    pub tries: BTreeMap<(ServiceId, IpFamily), Tries>,
     /// Restored Services that have waited long enough for the Eip of their old address.
     pub waited: BTreeSet<ServiceId>,
     /// The addresses that left a corrected range long enough ago. No other Eip has come for them.

@@ -180,8 +180,16 @@ type Allocate<'a> = fn(&mut Allocation<'a>, &'a Service, &Need) -> Option<Alloca
 fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item = Need>) {
     let has_enough = !verdict.vips.is_empty() && service.family_policy == FamilyPolicy::PreferDualStack;
     for need in needs {
-        // `PreferDualStack` does not require the second family, unless the user requests an address of it.
-        let is_optional = has_enough && need.requested.is_none() && need.replaces.is_empty();
+        if let Some(address) = need.in_conflict {
+            verdict.left_to_other_hosts.push(address);
+            if need.outcome != Some(Ok(())) {
+                verdict.release(&[address]);
+            }
+        }
+
+        // `PreferDualStack` does not require the second family, unless the user requests an address of it. The commands
+        // learn of a pause only from the reason of the condition, so that is never a mere note.
+        let is_optional = has_enough && need.requested.is_none() && need.replaces.is_empty() && !need.tries.is_paused;
         match need.outcome {
             Some(Ok(())) => verdict.release(&need.replaces),
             Some(Err(reason)) if verdict.unmet.contains(&reason) => {}

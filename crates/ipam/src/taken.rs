@@ -1,5 +1,6 @@
 //! Which addresses are taken, and which address is free.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -204,6 +205,27 @@ impl<'a> Taken<'a> {
 
     fn is_free_in(&self, address: IpAddr, pool: &Pool, family: IpFamily) -> bool {
         IpFamily::of(address) == family && pool.contains(address) && self.is_free(address)
+    }
+
+    /// A free address in the middle of the longest range without `failed` ones, because other hosts often use a block
+    /// of addresses. If only failed addresses are free, it is the first of them.
+    pub(crate) fn free_far_from(
+        &self,
+        failed: &[IpAddr],
+        pool: &Pool,
+        family: IpFamily,
+        avoid_buggy: bool,
+    ) -> Option<IpAddr> {
+        let failed: Vec<_> =
+            failed.iter().copied().filter(|one| pool.contains(*one)).map(AddressRange::single).collect();
+        let mut untried = Pool::new(pool.ranges(), &failed).ranges().to_vec();
+        untried.retain(|range| range.family() == family);
+        untried.sort_by_key(|range| Reverse(range.size()));
+
+        untried.iter().chain(&failed).find_map(|range| {
+            lowest_free_between(range.middle(), range.last(), self, avoid_buggy)
+                .or_else(|| lowest_free_between(range.first(), range.middle(), self, avoid_buggy))
+        })
     }
 
     /// Each address in this range with each Service that holds it.

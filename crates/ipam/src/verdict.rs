@@ -63,6 +63,8 @@ pub struct Verdict {
     pub released: Vec<IpAddr>,
     /// The addresses in `released` that are replaced because the user has corrected the range of their Eip.
     pub corrected: Vec<IpAddr>,
+    /// The new addresses in `released` that another host uses.
+    pub left_to_other_hosts: Vec<IpAddr>,
     /// Held addresses that ironlb replaces as soon as the Eip that the user names now has a free address.
     pub outdated: Vec<IpAddr>,
     /// Why the Service does not get what it requests, the most important reason first.
@@ -89,6 +91,7 @@ impl Verdict {
             vips: ShortVec::new(),
             released: Vec::new(),
             corrected: Vec::new(),
+            left_to_other_hosts: Vec::new(),
             outdated: Vec::new(),
             unmet: Vec::new(),
             notes: Vec::new(),

@@ -74,6 +74,8 @@ pub struct Election {
     pub new: BTreeSet<IpAddr>,
     /// The vips that this node withholds on this LAN because of [`Lan::used`](crate::Lan::used).
     pub in_conflict: BTreeSet<IpAddr>,
+    /// The new vips that no Service has asked for. A conflict on one of them outlasts the other host.
+    pub unrequested: BTreeSet<IpAddr>,
     /// True if an Eip needs this LAN. Otherwise the speaker leaves the LAN when it has no claim.
     pub is_needed: bool,
     /// The number of LANs of this node. They share one limit for periodic probes.

@@ -119,7 +119,7 @@ impl Lan {
     /// A vip keeps its epoch while `exists` is true, even if no node can announce it. Otherwise a node that comes back
     /// with an old claim could win over the new owner.
     pub fn elect(&mut self, now: Timestamp, election: Election, exists: impl Fn(IpAddr) -> bool) {
-        let Election { candidacies, new, in_conflict, is_needed, lans } = election;
+        let Election { candidacies, new, in_conflict, unrequested, is_needed, lans } = election;
         self.advance_time(now);
         self.is_needed = is_needed;
         self.prober.set_lan_count(lans);
@@ -128,13 +128,15 @@ impl Lan {
         self.owners.end_offers(&self.members, &mut self.outputs);
         self.owners.forget_epochs(exists);
 
-        let ended_conflicts = self.claimer.end_conflicts(&mut self.prober, |vip| !in_conflict.contains(vip));
+        let ended_conflicts = self
+            .claimer
+            .end_conflicts(&mut self.prober, |vip| !in_conflict.contains(vip) && !unrequested.contains(vip));
         if !ended_conflicts.is_empty() {
             // The Eip may have another interface now, where the vip is free.
             self.outputs.push_back(Output::Changed);
         }
 
-        self.claimer.elect(candidacies, new, &self.owners);
+        self.claimer.elect(candidacies, new, unrequested, &self.owners);
         self.claimer.find_free(&self.owners, &mut self.prober);
         self.run_due_steps();
     }

@@ -138,6 +138,12 @@ impl AddressRange {
         from_number(self.family, self.last)
     }
 
+    /// The address in the middle. Of two, it is the lower one.
+    #[must_use]
+    pub fn middle(&self) -> IpAddr {
+        from_number(self.family, self.first.midpoint(self.last))
+    }
+
     /// True if the range has this address.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {

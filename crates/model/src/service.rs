@@ -400,6 +400,13 @@ impl Service {
         !self.is_load_balancer && self.ingress.is_empty() && self.external_ips.is_empty() && !has_traces
     }
 
+    /// True if the Service asks for this address, also through `spec.externalIPs`. Only then may it take the address
+    /// over from another host.
+    #[must_use]
+    pub fn asks_for(&self, address: IpAddr) -> bool {
+        self.requested.contains(&address) || self.external_ips.contains(&address)
+    }
+
     /// Keeps only the fields that speakers read, so that changes of the others cause no decision on the nodes. `None`
     /// if the Service has no address and no external IP.
     #[must_use]
@@ -417,6 +424,8 @@ impl Service {
 
         let mut record = Record::of(self.record.allocated());
         record.unannounced = self.record.unannounced;
+        // A request matters to speakers only while its address is new.
+        let requested = self.requested.iter().copied().filter(|address| record.unannounced.contains(address)).collect();
 
         let sharing_key = self.details.and_then(|details| details.sharing_key);
         let details = sharing_key.is_some().then(|| Box::new(RequestDetails { sharing_key, ..Default::default() }));
@@ -429,7 +438,7 @@ impl Service {
             status_writer: None,
             wanted_eip: None,
             eip_source: None,
-            requested: Vec::new(),
+            requested,
             requested_unreadable: None,
             cluster_addresses: Vec::new(),
             families: ShortVec::new(),

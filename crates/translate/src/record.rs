@@ -15,7 +15,7 @@ pub(crate) const MAX_REQUEST: usize = 1024;
 /// escapes each byte with six.
 const MAX_TEXT: usize = 16 * MAX_REQUEST;
 
-/// ironlb reads this many unannounced addresses: the newest. Chosen: twice as many as conflicts can cause.
+/// ironlb reads this many unannounced addresses: the newest. Chosen: all tries in a row, in both families.
 const MAX_UNANNOUNCED: usize = 16;
 
 /// ironlb reads this many overridden values: all annotations for addresses and Eips, except the two that take

@@ -1,4 +1,5 @@
 mod annotations;
+mod conflict_retries;
 mod conflicts;
 mod corrected;
 mod eip_edits;

@@ -56,6 +56,7 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::RequestsDisagree { .. } => 44,
         RefusalCause::NoLongerSelected { .. } => 28,
         RefusalCause::HeldExcluded { .. } => 45,
+        RefusalCause::PausedAfterConflicts { .. } => 50,
         RefusalCause::HeldInConflict { .. } => 46,
         RefusalCause::RequestsSwapped { .. } => 47,
         RefusalCause::ExternalIpWithSourceRanges { .. } => 48,
@@ -63,7 +64,7 @@ fn number(reason: &RefusalCause) -> usize {
     }
 }
 
-const COUNT: usize = 50;
+const COUNT: usize = 51;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -143,6 +144,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::NoLongerSelected { class: None, opt_in: OptIn::Absent },
         RefusalCause::NoLongerSelected { class: None, opt_in: OptIn::Mistaken },
         RefusalCause::PoolMissing { address },
+        RefusalCause::PausedAfterConflicts { family: IpFamily::V4 },
         RefusalCause::HeldExcluded { address, eip: eip() },
         RefusalCause::HeldInConflict { address, mac: MacAddr([2, 0, 0, 0, 0, 1]) },
         RefusalCause::HeldByOlderRule { address, requested: ip("10.0.0.2") },

@@ -175,8 +175,7 @@ fn only_an_address_that_was_never_announced_is_replaced() {
         ("announced", Enforce, service("n/b").holds(&["10.0.0.1"]), "10.0.0.1"),
         ("requested", Enforce, new(&[]).requested(&["10.0.0.1"]), "10.0.0.1"),
         ("in externalIPs", Enforce, listed(), "10.0.0.1"),
-        ("after two others", Enforce, new(&["10.0.0.8", "10.0.0.9"]), "10.0.0.2"),
-        ("after three others", Enforce, new(&["10.0.0.7", "10.0.0.8", "10.0.0.9"]), "10.0.0.1"),
+        ("with a record that claims many tries", Enforce, new(&["10.0.0.9"; 15]), "10.0.0.2"),
     ] {
         let plan = plan(&snapshot(&[two(detection)], std::slice::from_ref(&service)), &claimed(&["10.0.0.1"]));
 

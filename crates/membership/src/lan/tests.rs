@@ -23,7 +23,18 @@ fn lan(now: Timestamp) -> Lan {
 }
 
 fn elect(lan: &mut Lan, candidacies: BTreeMap<IpAddr, Candidacy>, new: BTreeSet<IpAddr>, lans: usize) {
-    lan.elect(at(1000), Election { candidacies, new, in_conflict: BTreeSet::new(), is_needed: true, lans }, |_| true);
+    lan.elect(
+        at(1000),
+        Election {
+            candidacies,
+            new,
+            in_conflict: BTreeSet::new(),
+            unrequested: BTreeSet::new(),
+            is_needed: true,
+            lans,
+        },
+        |_| true,
+    );
 }
 
 fn sent(lan: &mut Lan) -> Vec<u64> {

@@ -23,6 +23,8 @@ pub(crate) struct Claimer {
     candidacies: Option<BTreeMap<IpAddr, Candidacy>>,
     /// See [`Election::new`](crate::Election::new).
     new: BTreeSet<IpAddr>,
+    /// See [`Election::unrequested`](crate::Election::unrequested).
+    unrequested: BTreeSet<IpAddr>,
     /// The owner of each vip with [`Candidacy::Replaces`]. The claim of any other node counts.
     replaced: BTreeMap<IpAddr, NodeName>,
     /// For each vip that this node may claim and no node owns: since when.
@@ -45,11 +47,18 @@ struct DueVip {
 
 impl Claimer {
     /// Takes the result of an election. Call [`Claimer::find_free`] next.
-    pub(crate) fn elect(&mut self, candidacies: BTreeMap<IpAddr, Candidacy>, new: BTreeSet<IpAddr>, owners: &Owners) {
+    pub(crate) fn elect(
+        &mut self,
+        candidacies: BTreeMap<IpAddr, Candidacy>,
+        new: BTreeSet<IpAddr>,
+        unrequested: BTreeSet<IpAddr>,
+        owners: &Owners,
+    ) {
         let replaced = candidacies.iter().filter(|(_, candidacy)| matches!(candidacy, Candidacy::Replaces { .. }));
         self.replaced = replaced.filter_map(|(vip, _)| Some((*vip, owners.other_owner(*vip)?.clone()))).collect();
         self.candidacies = Some(candidacies);
         self.new = new;
+        self.unrequested = unrequested;
     }
 
     /// The new vips that a host outside the cluster uses, each with that host.
@@ -59,7 +68,7 @@ impl Claimer {
 
     /// See [`Conflicts::probe`].
     pub(crate) fn probe_conflicts(&mut self, prober: &mut Prober, outputs: &mut VecDeque<Output>) {
-        self.conflicts.probe(prober, outputs);
+        self.conflicts.probe(&self.unrequested, prober, outputs);
     }
 
     /// Forgets the conflicts of the vips for which `has_ended` is true, and returns these vips.

@@ -57,7 +57,15 @@ impl Conflicts {
     }
 
     /// Continues the probes of the vips that have waited longest.
-    pub(crate) fn probe(&mut self, prober: &mut Prober, outputs: &mut VecDeque<Output>) {
+    ///
+    /// The host of an `unrequested` vip may only be restarting. So that conflict stays, and is reported until the
+    /// controller has replaced the vip.
+    pub(crate) fn probe(
+        &mut self,
+        unrequested: &BTreeSet<IpAddr>,
+        prober: &mut Prober,
+        outputs: &mut VecDeque<Output>,
+    ) {
         let now = prober.now();
         let due = self.queue.iter().take_while(|(due_at, _)| *due_at < now);
         let running: Vec<_> = due.take(prober.conflicts_at_once()).copied().collect();
@@ -66,7 +74,7 @@ impl Conflicts {
             let Some(conflict) = self.all.get_mut(&vip) else { continue };
             let Some(is_used) = prober.run_conflict_series(vip, conflict.host) else { continue };
             self.queue.remove(&(due_at, vip));
-            if !is_used {
+            if !is_used && !unrequested.contains(&vip) {
                 self.all.remove(&vip);
                 outputs.push_back(Output::NoLongerUsed(vip));
                 continue;

@@ -200,6 +200,7 @@ impl Speaker {
                 new: decided.new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect(),
                 candidacies,
                 in_conflict: decided.in_conflict.get(interface).cloned().unwrap_or_default(),
+                unrequested: decided.unrequested.clone(),
                 is_needed: decided.interfaces.contains(interface) || draining.contains(interface),
                 lans: lan_count,
             };

@@ -2,14 +2,26 @@
 
 use std::sync::Arc;
 
-use crate::cluster::{Bug, Cluster, Fault};
+use ironlb_model::Service;
+
+use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::has_one_owner_each;
 use crate::traffic::Kind;
 
 const MINUTE: u64 = 60_000;
 
-/// Another host has all vips, and each node has found that.
+/// Another host has all vips, and each node has found that. The Services have requested them.
 fn in_conflict(nodes: u32, vips: u32, seed: u64) -> Cluster {
+    let mut cluster = in_conflict_without_requests(nodes, vips, seed);
+    edit_services(&mut cluster, |service| service.requested = service.addresses().collect());
+    cluster
+}
+
+fn edit_services(cluster: &mut Cluster, change: fn(&mut Service)) {
+    cluster.edit(100, |site| site.services.values_mut().map(Arc::make_mut).for_each(change));
+}
+
+fn in_conflict_without_requests(nodes: u32, vips: u32, seed: u64) -> Cluster {
     let mut cluster = Cluster::new(nodes, vips, seed, Bug::None);
     cluster.forget_announcements();
     cluster.used = cluster.vips.iter().copied().collect();
@@ -47,6 +59,29 @@ fn vips_are_served_soon_after_the_other_host_gives_them_up() {
     }
 }
 
+/// The simulation has no controller, which would give the Service another address.
+#[test]
+fn address_of_a_host_that_has_gone_is_served_only_after_a_request() {
+    let requests: [fn(&mut Service); 2] = [
+        |service| service.requested = service.addresses().collect(),
+        |service| service.external_ips = service.addresses().collect(),
+    ];
+    for request in requests {
+        let mut cluster = in_conflict_without_requests(2, 1, 1);
+
+        cluster.used.clear();
+        cluster.fault(Fault::Cable(0, CLUSTER, false));
+        cluster.fault_after(10_000, Fault::Cable(0, CLUSTER, true));
+        cluster.run(7 * MINUTE);
+        assert_eq!(cluster.watcher.moves, []);
+        assert_eq!(reported_conflicts(&cluster), 2, "a controller that starts now must see the conflict");
+
+        edit_services(&mut cluster, request);
+        cluster.run(10_000);
+        assert!(has_one_owner_each(&cluster));
+    }
+}
+
 /// After `kubectl replace`, the live address of a dual-stack Service is read as unannounced if the other is withheld.
 #[test]
 fn live_vip_keeps_its_owner_if_it_is_read_as_unannounced() {
@@ -56,11 +91,7 @@ fn live_vip_keeps_its_owner_if_it_is_read_as_unannounced() {
     let before = cluster.owners();
 
     cluster.used = cluster.vips.iter().copied().collect();
-    cluster.edit(100, |site| {
-        for service in site.services.values_mut().map(Arc::make_mut) {
-            service.record.unannounced = service.addresses().collect();
-        }
-    });
+    edit_services(&mut cluster, |service| service.record.unannounced = service.addresses().collect());
     cluster.run(10_000);
 
     assert_eq!(cluster.owners(), before);

@@ -86,7 +86,8 @@ fn service_does_not_get_a_claimed_address_again() {
 
 #[test]
 fn explain_shows_conflicts_from_reports_and_conditions() {
-    let mut snapshot = snapshot(&[two(ConflictDetection::Enforce)], &[service("n/a"), service("n/b").created(1)]);
+    let holder = service("n/a").requested(&["10.0.0.1"]);
+    let mut snapshot = snapshot(&[two(ConflictDetection::Enforce)], &[holder, service("n/b").created(1)]);
     let mut memory = memory();
     settle(&mut snapshot, &mut memory, 1);
     let conflict_of = |snapshot: &Snapshot, id: &str| {

@@ -17,6 +17,7 @@ fn election(candidacy: Candidacy) -> Election {
         candidacies: [(VIP, candidacy)].into(),
         new: BTreeSet::new(),
         in_conflict: BTreeSet::new(),
+        unrequested: BTreeSet::new(),
         is_needed: true,
         lans: 1,
     }

@@ -1,0 +1,130 @@
+//! How often a Service tries another address after other hosts have used its new ones.
+//!
+//! The leader keeps the count, because a tenant can edit the record on the Service. A new leader counts from zero.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_model::{Eip, EipName, IpFamily, Service, ServiceId, Snapshot, Timestamp};
+
+use crate::plan::Plan;
+use crate::requested::names;
+use crate::verdict::ServiceVerdict;
+
+/// Chosen: so many tries find a free block of an eighth of the pool, and a host that answers for every address causes
+/// few writes.
+const TRIES_IN_A_ROW: usize = 8;
+
+/// Chosen: a conflict is listed for five minutes, and a Service that waits for days costs two writes an hour.
+const SHORTEST_PAUSE: Duration = Duration::from_mins(5);
+const LONGEST_PAUSE: Duration = Duration::from_hours(1);
+
+/// Chosen: the tries cover a /24 before they repeat.
+const MAX_FAILED: usize = 256;
+
+/// What a plan needs to know of the failed tries of one Service in one family.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tries {
+    /// The addresses that other hosts have used, the oldest first.
+    pub failed: Vec<IpAddr>,
+    /// True if the Service has had a pause. Each further failure then starts the next one.
+    pub has_paused: bool,
+    /// True while the Service gets only an address that it asks for, or that of its sharing key.
+    pub is_paused: bool,
+}
+
+impl Tries {
+    /// Counts a failure. Several plans can see the same one, so a repeated address counts once.
+    pub(crate) fn add_failure(&mut self, address: IpAddr) {
+        self.failed.retain(|earlier| *earlier != address);
+        self.failed.push(address);
+        if self.failed.len() > MAX_FAILED {
+            self.failed.remove(0);
+        }
+        self.is_paused = self.has_paused || self.failed.len() >= TRIES_IN_A_ROW;
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Entry {
+    uid: String,
+    /// What the Service named at its last failure.
+    wanted_eip: Option<EipName>,
+    tries: Tries,
+    last_pause: Duration,
+    paused_until: Option<Timestamp>,
+}
+
+impl Entry {
+    fn has_failed_in(&self, eip: &Eip) -> bool {
+        self.tries.failed.iter().any(|address| eip.pool.contains(*address))
+    }
+
+    /// True if the Service has changed to Eips in which it has not failed. That only suspends its pause, so that a
+    /// tenant gains no try by changing back.
+    fn names_untried_eip(&self, service: &Service, snapshot: &Snapshot) -> bool {
+        let mut named = names(service).filter_map(|name| snapshot.eips.get(&EipName::from(name))).peekable();
+        self.wanted_eip != service.wanted_eip && named.peek().is_some() && named.all(|eip| !self.has_failed_in(eip))
+    }
+}
+
+/// The tries and pauses of all Services.
+///
+/// The controller calls [`Self::observe`] before a plan, for [`Overlay::tries`](crate::Overlay::tries), and
+/// [`Self::count_failures`] after it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TryMemory {
+    entries: BTreeMap<(ServiceId, IpFamily), Entry>,
+    /// The Eips at the last call of [`Self::observe`].
+    eips: Vec<Arc<Eip>>,
+}
+
+impl TryMemory {
+    /// Ends pauses, and forgets the Services that are gone, have a working address, or failed in an edited Eip.
+    pub fn observe(&mut self, snapshot: &Snapshot, now: Timestamp) -> BTreeMap<(ServiceId, IpFamily), Tries> {
+        let mut edited = std::mem::replace(&mut self.eips, snapshot.eips.values().cloned().collect());
+        edited.retain(|old| snapshot.eips.get(&old.name).is_none_or(|new| new.generation != old.generation));
+
+        self.entries.retain(|(id, family), entry| {
+            let Some(service) = snapshot.services.get(id) else { return false };
+            entry.paused_until.take_if(|until| *until <= now);
+            entry.tries.is_paused = entry.paused_until.is_some() && !entry.names_untried_eip(service, snapshot);
+
+            let is_eip_edited = edited.iter().any(|eip| entry.has_failed_in(eip));
+            service.uid == entry.uid && !is_eip_edited && !is_announced(service, *family, snapshot)
+        });
+        self.entries.iter().map(|(key, entry)| (key.clone(), entry.tries.clone())).collect()
+    }
+
+    /// Records the addresses that have failed in this plan, and pauses each Service that gets no other one. Returns the
+    /// time at which the next pause ends.
+    pub fn count_failures(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+        for ServiceVerdict { service, verdict } in &plan.services {
+            for &address in &verdict.left_to_other_hosts {
+                let family = IpFamily::of(address);
+                let entry = self.entries.entry((service.id.clone(), family)).or_default();
+                entry.uid.clone_from(&service.uid);
+                entry.wanted_eip.clone_from(&service.wanted_eip);
+                entry.tries.add_failure(address);
+
+                let has_replacement = verdict.addresses().any(|other| IpFamily::of(other) == family);
+                if !has_replacement && entry.paused_until.is_none() {
+                    entry.last_pause = (entry.last_pause * 2).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+                    entry.paused_until = Some(now + entry.last_pause);
+                    entry.tries.has_paused = true;
+                }
+            }
+        }
+        self.entries.values().filter_map(|entry| entry.paused_until).min()
+    }
+}
+
+fn is_announced(service: &Service, family: IpFamily, snapshot: &Snapshot) -> bool {
+    let Some(address) = service.addresses().find(|address| IpFamily::of(*address) == family) else { return false };
+    snapshot
+        .speakers
+        .values()
+        .any(|report| report.owned.contains_key(&address) || report.bgp.advertised.contains(&address))
+}
