@@ -168,7 +168,7 @@ fn address_events(service: &Service, verdict: &Verdict) -> Vec<Event> {
 /// True if a user would miss this problem without an Event, because `AddressAssigned` stays `True`.
 fn needs_warning(cause: &RefusalCause) -> bool {
     matches!(cause, RefusalCause::VipInExternalIps { .. } | RefusalCause::NoLongerSelected { .. })
-        || cause.reason() == Reason::RequestIgnored
+        || matches!(cause.reason(), Reason::RequestIgnored | Reason::NoLongerAdmitted)
 }
 
 pub(crate) fn event(service: &Service, kind: EventType, reason: Reason, message: String) -> Event {

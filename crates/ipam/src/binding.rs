@@ -34,3 +34,8 @@ pub(crate) fn matches_namespace(eip: &Eip, namespace: &NamespaceName, snapshot: 
 pub(crate) fn matches_service(eip: &Eip, service: &Service) -> bool {
     eip.service_selector.as_ref().is_none_or(|selector| selector.matches(&service.labels))
 }
+
+/// True if the Eip enforces selectors that this Service does not match.
+pub(crate) fn refuses(eip: &Eip, service: &Service, snapshot: &Snapshot) -> bool {
+    eip.enforce_selectors && !(matches_namespace(eip, &service.id.namespace, snapshot) && matches_service(eip, service))
+}

@@ -132,6 +132,8 @@ pub enum RefusalCause {
     HeldOutsideEip { address: IpAddr, eip: EipName },
     /// The Eip excludes the held address.
     HeldExcluded { address: IpAddr, eip: EipName },
+    /// The Eip of the held address enforces selectors that the Service does not match.
+    HeldAgainstSelectors { address: IpAddr, eip: EipName },
     /// A host outside the cluster uses the held address.
     HeldInConflict { address: IpAddr, mac: MacAddr },
     /// The cluster or its network uses the held address.
@@ -224,6 +226,7 @@ impl RefusalCause {
             Self::OpenElbRunning { .. } | Self::OpenElbAfterTakeOver { .. } => Reason::OpenElbRunning,
             Self::StatusContended { .. } => Reason::WritesReverted,
             Self::NoLongerSelected { .. } => Reason::NoLongerSelected,
+            Self::HeldAgainstSelectors { .. } => Reason::NoLongerAdmitted,
             Self::PoolMissing { .. } | Self::HeldOutsideEip { .. } | Self::HeldExcluded { .. } => {
                 Reason::AddressNotInEip
             }
@@ -258,6 +261,7 @@ impl RefusalCause {
             Self::PoolMissing { address }
             | Self::HeldOutsideEip { address, .. }
             | Self::HeldExcluded { address, .. }
+            | Self::HeldAgainstSelectors { address, .. }
             | Self::HeldInConflict { address, .. }
             | Self::HeldInUse { address, .. }
             | Self::HeldInOtherEip { address, .. }
@@ -538,6 +542,11 @@ impl fmt::Display for RefusalCause {
             Self::HeldExcluded { address, eip } => {
                 write!(f, "Eip {eip} excludes {address}, but this Service keeps it")
             }
+            Self::HeldAgainstSelectors { address, eip } => write!(
+                f,
+                "the selectors of Eip {eip} do not admit this Service, but it keeps {address}; to admit it, correct \
+                 its labels, or namespaces, namespaceSelector or serviceSelector of the Eip"
+            ),
             Self::HeldInConflict { address, mac } => write!(
                 f,
                 "a host outside the cluster with MAC address {mac} also uses {address}, but this Service keeps it"

@@ -1,5 +1,5 @@
-//! Addresses that a Service keeps although they are outside their Eip, excluded, or in conflict, and the command that
-//! replaces them.
+//! Addresses that a Service keeps although they are outside their Eip, excluded, in conflict, or no longer for this
+//! Service, and the command that replaces them.
 //!
 //! The command is an ordinary request for a free address. So a tenant can run it, and the Service keeps its old address
 //! if the request fails.
@@ -12,7 +12,9 @@ use ironlb_model::well_known::annotation::ADDRESSES;
 use ironlb_model::{EipIndex, IpFamily, RequestSource, Service, predecessor};
 
 use crate::allocation::Allocation;
+use crate::binding::refuses;
 use crate::keep::{Need, displacement_cause};
+use crate::requested::names;
 use crate::taken::is_buggy;
 use crate::verdict::{ServiceVerdict, Vip};
 
@@ -40,13 +42,13 @@ struct Suggestions<'a> {
 impl<'a> Suggestions<'a> {
     /// `None` if this plan already replaces the displaced addresses.
     fn make_advice(&mut self, service: &'a Service, vips: &[Vip]) -> Option<String> {
-        let Allocation { pools, overlay, .. } = self.allocation;
+        let Allocation { snapshot, pools, overlay, .. } = self.allocation;
         let mut replacements = BTreeMap::new();
         let mut offering = BTreeSet::new();
         let mut exhausted_family = None;
         for vip in vips.iter().filter(|vip| !vip.is_new) {
             let eip = pools.eip_of(vip.address, &service.id);
-            if displacement_cause(vip.address, eip, pools, overlay).is_none() {
+            if displacement_cause(service, vip.address, eip, snapshot, pools, overlay).is_none() {
                 continue;
             }
             let family = IpFamily::of(vip.address);
@@ -65,6 +67,14 @@ impl<'a> Suggestions<'a> {
             return Some(format!("to get a new address from Eip {eips}, run `{command}`"));
         }
         let family = exhausted_family?;
+        if names(service).filter_map(|name| pools.named(name)).any(|eip| refuses(pools.eip(eip), service, snapshot)) {
+            // A request for an address of another Eip would be refused.
+            let annotation = service.eip_annotation();
+            return Some(format!(
+                "to get a new address, name an Eip that admits this Service in the annotation {annotation}, and remove \
+                 any request for the old address"
+            ));
+        }
         let command = request_command(service, [(family, "ADDRESS".to_owned())].into());
         Some(format!("to get a new address, add a free one to an Eip that this Service can use, and run `{command}`"))
     }

@@ -11,6 +11,7 @@ use ironlb_model::{
 };
 
 use crate::allocatable::AllocatablePools;
+use crate::binding::refuses;
 use crate::cause::{OtherService, RefusalCause};
 use crate::overlay::Overlay;
 use crate::requested::{has_changed_eip, names, wanted_families};
@@ -161,7 +162,7 @@ fn released_on_leaving(service: &Service, view: &View<'_>) -> Vec<IpAddr> {
 impl Draft<'_> {
     fn hold(&mut self, address: IpAddr, view: &View<'_>) {
         let eip = view.pools.eip_of(address, &self.service.id);
-        if let Some(cause) = displacement_cause(address, eip, view.pools, view.overlay) {
+        if let Some(cause) = displacement_cause(self.service, address, eip, view.snapshot, view.pools, view.overlay) {
             self.displaced.push(cause);
         }
 
@@ -474,8 +475,10 @@ fn is_in_named_eip(service: &Service, address: IpAddr, view: &View<'_>) -> bool 
 
 /// Why the user should replace this held address. `None` if nothing is wrong with it.
 pub(crate) fn displacement_cause(
+    service: &Service,
     address: IpAddr,
     eip: Option<EipIndex>,
+    snapshot: &Snapshot,
     pools: &Pools<'_>,
     overlay: &Overlay,
 ) -> Option<RefusalCause> {
@@ -491,6 +494,10 @@ pub(crate) fn displacement_cause(
     }
     if !eip.pool.contains(address) {
         return Some(RefusalCause::HeldExcluded { address, eip: eip.name.clone() });
+    }
+    // An unknown Namespace or an invalid selector matches nothing, which says nothing about this Service.
+    if refuses(eip, service, snapshot) && snapshot.namespaces.contains_key(&service.id.namespace) && !eip.withholds {
+        return Some(RefusalCause::HeldAgainstSelectors { address, eip: eip.name.clone() });
     }
     None
 }

@@ -8,7 +8,7 @@ use ironlb_model::{
 };
 
 use crate::allocatable::{AllocatablePools, nodes_by_address_count};
-use crate::binding::{by_priority, is_bound, matches_namespace, matches_service};
+use crate::binding::{by_priority, is_bound, matches_namespace, matches_service, refuses};
 use crate::cause::RefusalCause;
 use crate::in_use::User;
 use crate::requested::{has_changed_eip, names};
@@ -265,9 +265,7 @@ impl<'a> Precedence<'a> {
         if eip.span.is_empty() || eip.withholds {
             return Err(RefusalCause::EipUnreadable { eip: eip.name.clone() });
         }
-        if eip.enforce_selectors
-            && !(matches_namespace(eip, &service.id.namespace, self.snapshot) && matches_service(eip, service))
-        {
+        if refuses(eip, service, self.snapshot) {
             return Err(RefusalCause::EipNotForService { eip: eip.name.clone() });
         }
         Ok(())

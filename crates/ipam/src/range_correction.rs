@@ -22,10 +22,11 @@ use crate::verdict::{ServiceVerdict, Verdict};
 
 /// `AddressNotInEip` takes precedence over these reasons. So they prove that the addresses of a Service were in their
 /// Eips at the last write.
-const WAS_IN_EIP: [Reason; 6] = [
+const WAS_IN_EIP: [Reason; 7] = [
     Reason::Assigned,
     Reason::Shared,
     Reason::NoLongerSelected,
+    Reason::NoLongerAdmitted,
     Reason::RequestIgnored,
     Reason::ReservationHeld,
     Reason::ExternalIpConflict,

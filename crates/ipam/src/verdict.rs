@@ -132,9 +132,13 @@ impl Verdict {
         let wait = self.unmet.iter().find(|cause| cause.reason() == Reason::WaitingForEip);
         let unmet = wait.or(self.unmet.first());
 
-        let notes = || self.notes.iter().filter(|note| !matches!(note, RefusalCause::SecondFamilyMissing { .. }));
-        let is_last_resort = |note: &RefusalCause| matches!(note, RefusalCause::NoLongerSelected { .. });
-        let note = notes().find(|note| !is_last_resort(note)).or_else(|| notes().next());
+        let notes = self.notes.iter().filter(|note| !matches!(note, RefusalCause::SecondFamilyMissing { .. }));
+        // These two warnings hide no other note. Of equal notes, the first one wins.
+        let note = notes.min_by_key(|note| match note {
+            RefusalCause::HeldAgainstSelectors { .. } => 2,
+            RefusalCause::NoLongerSelected { .. } => 1,
+            _ => 0,
+        });
 
         match unmet.or(note) {
             Some(cause) => cause.reason(),

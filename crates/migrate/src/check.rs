@@ -124,8 +124,10 @@ fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet
         return (Severity::Error, "NOT SERVED: check serviceSelection and loadBalancerClass".to_owned());
     }
 
-    let mut causes = verdict.unmet.iter().chain(&verdict.notes);
-    let cause = causes.find(|cause| !matches!(cause, RefusalCause::SecondFamilyMissing { .. }));
+    let causes = verdict.unmet.iter().chain(&verdict.notes);
+    let causes = causes.filter(|cause| !matches!(cause, RefusalCause::SecondFamilyMissing { .. }));
+    // The first cause counts, but the warning must not hide an error.
+    let cause = causes.min_by_key(|cause| matches!(cause, RefusalCause::HeldAgainstSelectors { .. }));
     let because = cause.map_or_else(String::new, |cause| format!(": {}: {cause}", cause.reason()));
 
     if !before.is_subset(after) {
@@ -138,6 +140,7 @@ fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet
         Some(RefusalCause::SharedByOlderRule { .. } | RefusalCause::SharedClash { .. }) => {
             (Severity::Error, format!("SHARING CHANGES{because}"))
         }
+        Some(RefusalCause::HeldAgainstSelectors { .. }) => (Severity::Warning, format!("keeps its address{because}")),
         Some(_) => (Severity::Error, format!("AT RISK{because}")),
         None if before != after => (Severity::Warning, "gets a new address".to_owned()),
         None => (Severity::Info, "same".to_owned()),

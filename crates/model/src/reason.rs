@@ -104,7 +104,7 @@ mod tests {
             IpForwardingDisabled KubeProxyDown KubeProxyRulesMissing \
             Layer2 Layer2AndBgp MissingHelloKey MissingHellos MultipleResponders NftablesRulesMissing \
             NftablesRulesStuck NoArpReply \
-            NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFreeAddress NoLocalEndpoint NoLongerSelected \
+            NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFreeAddress NoLocalEndpoint NoLongerAdmitted NoLongerSelected \
             NoMatchingEip NoSourceAddress NodeAddressWithIpvs NodeDrained NodeExcluded NodeNotOnSubnet NodeNotReady \
             NodeNotSelected NodePortsDiffer \
             NotAnnounced NotServed NotYetAnnounced OOMKilled OnNode OpenElbRunning OptInAnnotation \

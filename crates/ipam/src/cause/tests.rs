@@ -57,6 +57,7 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::NoLongerSelected { .. } => 28,
         RefusalCause::HeldExcluded { .. } => 45,
         RefusalCause::PausedAfterConflicts { .. } => 50,
+        RefusalCause::HeldAgainstSelectors { .. } => 51,
         RefusalCause::HeldInConflict { .. } => 46,
         RefusalCause::RequestsSwapped { .. } => 47,
         RefusalCause::ExternalIpWithSourceRanges { .. } => 48,
@@ -64,7 +65,7 @@ fn number(reason: &RefusalCause) -> usize {
     }
 }
 
-const COUNT: usize = 51;
+const COUNT: usize = 52;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -145,6 +146,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::NoLongerSelected { class: None, opt_in: OptIn::Mistaken },
         RefusalCause::PoolMissing { address },
         RefusalCause::PausedAfterConflicts { family: IpFamily::V4 },
+        RefusalCause::HeldAgainstSelectors { address, eip: eip() },
         RefusalCause::HeldExcluded { address, eip: eip() },
         RefusalCause::HeldInConflict { address, mac: MacAddr([2, 0, 0, 0, 0, 1]) },
         RefusalCause::HeldByOlderRule { address, requested: ip("10.0.0.2") },

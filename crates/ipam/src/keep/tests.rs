@@ -1,11 +1,11 @@
 //! One row for each reason why a Service keeps or loses an address.
 
 use ironlb_model::{
-    Allocated, Eip, IngressAddress, OptIn, OtherLoadBalancer, Pool, Product, Service, ServiceId, Snapshot,
+    Allocated, Eip, IngressAddress, OptIn, OtherLoadBalancer, Pool, Product, Reason, Service, ServiceId, Snapshot,
 };
 
 use crate::testing::*;
-use crate::verdict::VerdictKind;
+use crate::verdict::{Verdict, VerdictKind};
 
 fn kind(snapshot: &Snapshot, id: &str) -> VerdictKind {
     planned(snapshot).verdict(&ServiceId::parse(id).unwrap()).unwrap().kind()
@@ -525,4 +525,56 @@ fn request_for_calico_is_reported_until_the_service_has_the_address() {
         assert_eq!(vips(&plan, "n/s"), ips(&[held]));
         assert_eq!(reasons(&plan, "n/s"), want);
     }
+}
+
+/// The Service n/a has an address of an Eip that is now only for another namespace.
+fn after_revocation(enforce_selectors: bool, holder: Service) -> Snapshot {
+    let public = eip("public", "10.0.0.1-10.0.0.9").with(|eip| {
+        eip.namespaces = ["other".into()].into();
+        eip.enforce_selectors = enforce_selectors;
+    });
+    snapshot(&[public, eip("private", "10.1.0.1").default_eip()], &[holder.holds(&["10.0.0.1"])])
+}
+
+fn only_verdict(snapshot: &Snapshot) -> Verdict {
+    planned(snapshot).services.remove(0).verdict
+}
+
+#[test]
+fn service_that_its_eip_now_refuses_keeps_its_address_and_says_so() {
+    let verdict = only_verdict(&after_revocation(true, service("n/a")));
+
+    assert_eq!(Vec::from_iter(verdict.addresses()), ips(&["10.0.0.1"]));
+    assert_eq!(verdict.reason().name(), "NoLongerAdmitted");
+    assert!(verdict.advice.unwrap().contains("ironlb.io/addresses=10.1.0.1"));
+}
+
+#[test]
+fn refused_service_that_names_its_eip_is_told_to_name_another() {
+    let holder = service("n/a").with(|s| s.wanted_eip = Some("public".into()));
+
+    let advice = only_verdict(&after_revocation(true, holder)).advice.unwrap();
+
+    assert!(advice.contains("name an Eip that admits"), "{advice}");
+}
+
+#[test]
+fn selectors_cause_no_warning_unless_they_are_enforced_and_the_namespace_is_known() {
+    assert_eq!(only_verdict(&after_revocation(false, service("n/a"))).reason(), Reason::Assigned);
+
+    let mut unknown = after_revocation(true, service("n/a"));
+    unknown.namespaces.clear();
+    assert_eq!(only_verdict(&unknown).reason(), Reason::Assigned);
+}
+
+#[test]
+fn warning_about_selectors_hides_no_other_reason() {
+    let holder = service("n/a").with(|s| s.wanted_eip = Some("private".into()));
+    let mut site = after_revocation(false, holder.clone());
+    let other_reason = only_verdict(&site).reason();
+    assert_ne!(other_reason, Reason::Assigned);
+
+    site = after_revocation(true, holder);
+
+    assert_eq!(only_verdict(&site).reason(), other_reason);
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ironlb_ipam::{Overlay, plan};
-use ironlb_model::{OtherLoadBalancer, Product, ReportedInterface, Service, Severity, Snapshot};
+use ironlb_model::{Labels, Namespace, OtherLoadBalancer, Product, ReportedInterface, Service, Severity, Snapshot};
 use ironlb_translate as translate;
 
 use super::*;
@@ -64,6 +64,19 @@ fn new_services_get_addresses_in_the_order_of_metallb() {
     let got: Vec<String> =
         plan.services.iter().map(|one| one.verdict.addresses().map(|a| a.to_string()).collect()).collect();
     assert_eq!(got, ["10.0.1.1", "10.0.2.1", "10.0.3.1", "10.0.3.2", "", ""]);
+}
+
+#[test]
+fn service_that_its_pool_refuses_is_a_warning_that_hides_no_error() {
+    let pool = ["IPAddressPool p {addresses: [192.0.2.0/24], serviceAllocation: {namespaces: [other]}}"];
+    let mut site =
+        snapshot(&pool, &[], &["a/x 1 192.0.2.7 -", "a/y 1 192.0.2.8 10.9.9.9", "a/z 1 192.0.2.9 192.0.2.9"]);
+    site.namespaces.insert("a".into(), Arc::new(Namespace { name: "a".into(), labels: Labels::default() }));
+
+    let rows = before(&Record::default().renewed(&site, None), site);
+
+    let warning = "keeps its address: NoLongerAdmitted";
+    assert_rows("refused", &rows, &[warning, "AT RISK", warning]);
 }
 
 #[test]

@@ -360,6 +360,11 @@ reasons! {
         DeletionBlocked: Warning, "The Service is being deleted, and is waiting for a finalizer. ironlb does not set \
             finalizers on Services.",
             "Check the controller that set the finalizer. If that controller is gone, run the command in the message.";
+        NoLongerAdmitted: Warning, "The Eip has `enforceSelectors`, and the Service does not match its selectors. The \
+             Service keeps its address and stays reachable, but would not get it back after a restore.",
+            "To admit the Service, correct its labels or the selectors of the Eip. Otherwise move it to another address \
+             as its message says, which ends its open connections.",
+            "eip.md#limit-a-pool-to-namespaces";
         NoLongerSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is \
              misspelled. It keeps its address, but similar new Services get none.",
             "Correct `serviceSelection`, `loadBalancerClass` or the annotation, or hand the Service to another load \
