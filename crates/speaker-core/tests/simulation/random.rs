@@ -11,12 +11,6 @@ impl Random {
         low + self.0.next_u64() % (high - low + 1)
     }
 
-    pub(crate) fn skip(&mut self, numbers: usize) {
-        for _ in 0..numbers {
-            self.0.next_u64();
-        }
-    }
-
     pub(crate) fn one_of<T: Clone>(&mut self, all: &[T]) -> T {
         all[usize::try_from(self.between(1, all.len() as u64) - 1).unwrap()].clone()
     }

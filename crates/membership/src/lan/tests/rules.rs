@@ -118,6 +118,20 @@ fn a_failover_needs_no_probe_even_if_the_snapshot_still_shows_the_vip_as_new() {
 }
 
 #[test]
+fn an_offer_ends_when_a_late_claim_is_on_time_again() {
+    let mut lan = owner();
+    let worse_claim = [claim_of("n2", Epoch(4))];
+    run(&mut lan, 40, &worse_claim);
+    run(&mut lan, 220, &[]);
+    lan.elect(lan.now, election(Candidacy::HandsOver), |_| true);
+    assert!(lan.owners().is_own(VIP), "n2 is late");
+
+    run(&mut lan, 20, &worse_claim);
+
+    assert!(!lan.owners().is_own(VIP));
+}
+
+#[test]
 fn the_second_candidate_claims_a_withdrawn_vip_after_2150_ms() {
     let mut lan = candidate();
     lan.elect(lan.now, election(Candidacy::Candidate { rank: 1 }), |_| true);
