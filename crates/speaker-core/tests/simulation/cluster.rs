@@ -7,8 +7,9 @@ mod router;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Debug;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MissingProxyTables, Objects};
@@ -266,6 +267,9 @@ pub(crate) struct Cluster {
     pub(crate) offered: BTreeSet<u32>,
     pub(crate) log: Vec<String>,
 }
+
+#[expect(clippy::disallowed_methods, reason = "a test has no arguments")]
+static IS_TRACED: LazyLock<bool> = LazyLock::new(|| std::env::var("IRONLB_TRACE").is_ok());
 
 pub(crate) fn key(number: u8) -> HelloKey {
     [number; 32].into()
@@ -611,12 +615,23 @@ impl Cluster {
     fn input(&mut self, pid: Pid, input: Input<'_>) {
         let now = self.local(self.processes[pid].node);
         let is_frame = matches!(input, Input::Hello { .. } | Input::Host { .. });
+        if matches!(input, Input::Host { .. }) {
+            self.trace(pid, &input);
+        }
         self.processes[pid].machine.handle_input(now, input);
         // Each frame makes the timeout due, and the loop of a speaker calls it after the last waiting one.
         if is_frame && !self.has_waiting_frame(pid) {
             self.processes[pid].machine.handle_timeout(now);
         }
         self.apply_outputs(pid);
+    }
+
+    /// With `IRONLB_TRACE=1`, prints what the log leaves out too, so that two builds can be compared.
+    #[expect(clippy::disallowed_macros, reason = "the trace is too large to keep")]
+    fn trace(&self, pid: Pid, what: &impl Debug) {
+        if *IS_TRACED {
+            println!("trace {:?} p{pid} {what:?}", self.now);
+        }
     }
 
     fn has_waiting_frame(&self, pid: Pid) -> bool {
@@ -627,6 +642,10 @@ impl Cluster {
     /// What the loop of the speaker does after each call.
     fn apply_outputs(&mut self, pid: Pid) {
         while let Some(output) = self.processes[pid].machine.poll_output() {
+            // A decision contains the whole snapshot.
+            if !matches!(output, Output::Decided(_)) {
+                self.trace(pid, &output);
+            }
             self.apply(pid, output);
         }
         let process = &mut self.processes[pid];
@@ -638,6 +657,7 @@ impl Cluster {
             let at = self.global(node, at) + self.up_to(self.schedule);
             self.at(at, Event::For(pid, Message::Timer));
         }
+        self.trace(pid, &valid_until);
     }
 
     fn apply(&mut self, pid: Pid, output: Output) {

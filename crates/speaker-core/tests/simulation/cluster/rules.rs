@@ -156,6 +156,7 @@ impl Cluster {
 
     /// Returns the answer, if the machine expects one.
     fn run_rule_output(&mut self, pid: Pid, output: Output) -> Option<Input> {
+        self.trace(pid, &output);
         let rules = &mut self.processes[pid].rules;
         match output {
             Output::Load(plan) => {
