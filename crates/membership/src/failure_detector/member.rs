@@ -31,6 +31,35 @@ pub(crate) struct Receiver {
     pub(crate) has_room: bool,
 }
 
+/// Whether a speaker runs. [`Liveness`] computes whether a running one is late or missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Life {
+    /// Its hellos so far seemed old, or said that it starts.
+    NeverRan,
+    Running,
+    Dead,
+    /// It has said that it exits.
+    Left,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum LifeEvent {
+    NewHello(State),
+    FoundDead,
+}
+
+impl Life {
+    fn after(self, event: LifeEvent) -> Self {
+        match event {
+            LifeEvent::NewHello(State::Ready | State::Deaf) => Self::Running,
+            LifeEvent::NewHello(State::Leaving) => Self::Left,
+            LifeEvent::FoundDead if self == Self::Running => Self::Dead,
+            // A speaker that starts has no claims yet, so the state of the node's last speaker still applies.
+            LifeEvent::NewHello(State::Starting) | LifeEvent::FoundDead => self,
+        }
+    }
+}
+
 /// Another speaker on the LAN.
 #[derive(Debug, Clone)]
 pub(crate) struct Member {
@@ -59,10 +88,7 @@ pub(crate) struct Member {
     /// Since when parts of a changed table are missing.
     incomplete_since: Option<AwakeTime>,
     liveness: Liveness,
-    /// True if the speaker is dead, has left, or has not been heard as a running speaker yet.
-    is_gone: bool,
-    /// True if the speaker has said that it exits.
-    has_left: bool,
+    life: Life,
 }
 
 /// What a hello changed.
@@ -103,8 +129,7 @@ impl Member {
             table: ReceivedTable::default(),
             incomplete_since: None,
             liveness: Liveness::default(),
-            is_gone: true,
-            has_left: false,
+            life: Life::NeverRan,
         }
     }
 
@@ -126,6 +151,8 @@ impl Member {
         self.mac = hello.mac;
         self.addresses = hello.ipv4.map(IpAddr::from).into_iter().chain(hello.ipv6.map(IpAddr::from)).collect();
 
+        let was_alive = self.is_alive();
+        self.life = self.life.after(LifeEvent::NewHello(hello.state));
         match hello.state {
             State::Starting => {
                 // The node is alive, so the claims of its last speaker count for `RESTART_GRACE_PERIOD`.
@@ -134,12 +161,10 @@ impl Member {
                 HelloEffect::SignOfLife
             }
             State::Leaving => {
-                self.is_gone = true;
-                self.has_left = true;
                 self.table = ReceivedTable::default();
                 HelloEffect::NewState
             }
-            State::Ready | State::Deaf => self.hear_running(hello, receiver),
+            State::Ready | State::Deaf => self.hear_running(hello, receiver, was_alive),
         }
     }
 
@@ -163,15 +188,13 @@ impl Member {
         HelloEffect::Old
     }
 
-    fn hear_running(&mut self, hello: &Hello, receiver: Receiver) -> HelloEffect {
+    fn hear_running(&mut self, hello: &Hello, receiver: Receiver, was_alive: bool) -> HelloEffect {
         let hears = hello.state == State::Ready;
         let has_restarted = self.incarnation != hello.incarnation;
-        let has_other_state = has_restarted || self.is_gone || self.hears != hears;
+        let has_other_state = has_restarted || !was_alive || self.hears != hears;
         let has_other_health = health_level(self.health) != health_level(hello.health) || self.link != hello.link;
 
         self.incarnation = hello.incarnation;
-        self.is_gone = false;
-        self.has_left = false;
         self.hears = hears;
         self.health = hello.health;
         self.link = hello.link;
@@ -251,7 +274,9 @@ impl Member {
     /// Declares a suspected speaker dead if the witnesses sufficed at `read_until`. Later frames may still be unread.
     pub(crate) fn judge_suspicions(&mut self, awake: AwakeTime, read_until: AwakeTime, confidence: Confidence) {
         self.liveness.count_witnesses(awake);
-        self.is_gone |= self.liveness.is_dead(read_until, confidence);
+        if self.liveness.is_dead(read_until, confidence) {
+            self.life = self.life.after(LifeEvent::FoundDead);
+        }
     }
 
     pub(crate) fn forget_claims(&mut self) {
@@ -263,7 +288,7 @@ impl Member {
 impl Member {
     /// True if the speaker has finished its start, and is neither dead nor has left.
     pub(crate) fn is_alive(&self) -> bool {
-        !self.is_gone
+        self.life == Life::Running
     }
 
     /// True if the speaker is alive and not late. Only a speaker that this node watches can be late.
@@ -307,7 +332,7 @@ impl Member {
 
     /// True if the speaker has said that it exits.
     pub(crate) fn has_left(&self) -> bool {
-        self.has_left
+        self.life == Life::Left
     }
 
     pub(crate) fn incarnation(&self) -> u64 {
@@ -352,7 +377,7 @@ impl Member {
     /// True if the observation of a third speaker quotes a hello that this node has missed, and that matters: the
     /// speaker is alive after all, or its state has changed.
     pub(crate) fn has_missed_hello(&self, observation: Observation) -> bool {
-        if self.is_gone {
+        if !self.is_alive() {
             return observation.sequence > self.old_up_to;
         }
         observation.kind == ObservationKind::Changed && observation.sequence > self.sequence
@@ -466,6 +491,23 @@ mod tests {
             let hello = Hello { sequence, observations: vec![quote], ..Hello::example() };
 
             assert_eq!(member.hear(&hello, at(millis)), effect, "{name}");
+        }
+    }
+
+    #[test]
+    fn each_event_leads_to_the_documented_state() {
+        use Life::{Dead, Left, NeverRan, Running};
+        let before = [NeverRan, Running, Dead, Left];
+        let rows = [
+            (LifeEvent::NewHello(State::Starting), before),
+            (LifeEvent::NewHello(State::Ready), [Running; 4]),
+            (LifeEvent::NewHello(State::Deaf), [Running; 4]),
+            (LifeEvent::NewHello(State::Leaving), [Left; 4]),
+            (LifeEvent::FoundDead, [NeverRan, Dead, Dead, Left]),
+        ];
+
+        for (event, after) in rows {
+            assert_eq!(before.map(|life| life.after(event)), after, "{event:?}");
         }
     }
 

@@ -83,8 +83,7 @@ impl BeforeHello {
 /// | is late: this node watches it, and has had no hello for 200 ms | yes | yes | no | yes | no |
 /// | is late, and no other node has confirmed the suspicion of this one for 1 s | yes | no | no | yes | no |
 /// | says that it is deaf | yes | yes | yes | no | no |
-/// | is dead, or has left | no | no | no | no | no |
-/// | is new, and says that it starts (for a known speaker, such a hello changes no answer) | no | no | no | no | no |
+/// | never ran, is dead, or has left | no | no | no | no | no |
 ///
 /// - *Alive* decides whether a vip has lost its owner by a failure.
 /// - *Reachable* does not change with each short pause. The report, the rings of connection draining, the refresh and
