@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ironlb_model::{LinkQuality, MacAddr, NodeName, Timestamp, compare_preference};
 
-use crate::failure_detector::members::Members;
+use crate::failure_detector::members::{Deafness, Members};
 use crate::failure_detector::own_link::OwnLink;
 use crate::io::{Config, Election, Expected, Link, Output};
 use crate::notice::Notice;
@@ -283,7 +283,7 @@ impl Lan {
     /// True if this node hears no host, although other speakers should be there.
     #[must_use]
     pub fn is_deaf(&self) -> bool {
-        self.members.is_deaf(&self.prober)
+        self.members.deafness().is_some()
     }
 
     /// The other node that answers for the vip: it owns or offers the vip.
@@ -426,27 +426,22 @@ impl Lan {
             self.compare_claims();
         }
 
-        // Without living speakers, no other probe shows whether this node hears any host.
-        if self.members.misses_all() {
-            let hosts = self.link.gateways.iter().copied().chain(self.members.expected_addresses());
-            self.prober.probe_hosts(hosts, self.members.is_searching() || !self.claimer.is_idle());
-        }
+        self.members.search_hosts(&self.link.gateways, !self.claimer.is_idle(), &mut self.prober);
     }
 
     /// The first step for each frame: it shows that this node hears a host, and is no longer deaf.
     fn hear_any(&mut self, now: Timestamp) {
         self.advance_time(now);
+        // All other steps wait for `handle_timeout`, which is due at once.
         self.has_backlog = true;
         self.time_to_next_call = Duration::ZERO;
 
-        if self.members.has_lost_all_hosts(&self.prober) {
-            // Other nodes may have taken the vips.
+        let Some(ended_deafness) = self.members.hear_any() else { return };
+        self.request_claims();
+        if ended_deafness == Deafness::LostAllHosts {
+            // The speakers that were alive may have taken the vips, so this node waits for their claims.
             self.listens_until = self.now + self.members.timing().silence_timeout();
         }
-        if self.is_deaf() {
-            self.request_claims();
-        }
-        self.prober.hear_any();
     }
 
     /// Stops the answers after a pause. Another node may have taken the vips, and its reply says so.
@@ -462,7 +457,7 @@ impl Lan {
         self.members.restart_silence();
         // A deaf node has old claims and cannot yield. If they became valid again, the new owners would yield instead.
         if self.sender.published_state() != Some(State::Deaf) {
-            self.prober.restart_silence();
+            self.members.restart_silence_of_lan();
         }
     }
 

@@ -23,7 +23,9 @@
 //! | `failure_detector/hash_ring.rs` | which speakers get fast hellos |
 //! | `failure_detector/member.rs` | which hellos of a speaker are new |
 //! | `failure_detector/liveness.rs` | when a speaker is suspected, and when it is dead |
-//! | `prober.rs` | when an ARP or NDP probe is sent, and which answers count |
+//! | `failure_detector/kernel_probes.rs` | when the probes of a silent node have a result that counts |
+//! | `failure_detector/hearing.rs` | whether this node hears any host |
+//! | `prober.rs` | how many ARP or NDP probes are sent, and which answers count |
 //!
 //! Invariants:
 //! - a node answers only for a short time after its own last hello, which is less than other nodes wait before they

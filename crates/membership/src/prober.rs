@@ -1,4 +1,4 @@
-//! Sends and counts all ARP and NDP probes of one LAN.
+//! Sends and counts all ARP and NDP probes of one LAN, and has the limits on their rates.
 //!
 //! A *series* has up to three probes for one address. Its caller repeats a `run_*_series` call at each step: the call
 //! queues the next probe when that is due, and returns the result at the end. [`Prober::take_probes`] has the queue.
@@ -10,13 +10,13 @@ use std::time::Duration;
 use ironlb_model::MacAddr;
 
 use crate::io::Probes;
-use crate::timing::{AwakeTime, DEAF_AFTER, STARTUP_TIME};
+use crate::timing::AwakeTime;
 
 /// The most probes in a series. If a LAN loses one frame in a hundred, all three are lost once in a million cases.
-const PROBES_IN_A_SERIES: u8 = 3;
+pub(crate) const PROBES_IN_A_SERIES: u8 = 3;
 
 /// The time after each probe of the kernel of a silent node.
-const KERNEL_PROBE_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const KERNEL_PROBE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The same for a new vip. Chosen: a slow host does not matter, and a new Service is reachable after a second. RFC 5227
 /// needs 4 to 7 s.
@@ -28,6 +28,9 @@ const OWNER_PROBE_INTERVAL: Duration = Duration::from_millis(80);
 /// The same for periodic probes: a node sends at most 5 a second, however many vips and LANs there are.
 const PERIODIC_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// The same for the test of this node's link. It takes the place of the answer check, which pauses meanwhile.
+pub(crate) const LINK_PROBE_INTERVAL: Duration = PERIODIC_PROBE_INTERVAL;
+
 /// The same for a vip that another host uses. Chosen: a host that misses requests for less than 3 s keeps its address.
 const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -35,19 +38,15 @@ const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// to four watchers. One death needs at most five.
 const KERNEL_PROBES_PER_SECOND: usize = 9;
 
-/// While hellos are missing, a node probes for any host after this time without a frame. Chosen: three attempts before
-/// it counts as deaf.
-const QUIET_AFTER: Duration = Duration::from_millis(400);
-const QUIET_PROBE_INTERVAL: Duration = Duration::from_millis(200);
-
-/// A frame of any host in this time after a series still shows that this node could hear an answer.
-const LATE_ANSWER_WINDOW: Duration = Duration::from_millis(50);
+/// The time between two probes for any host, in a speaker's first second or just before it would count as deaf. Chosen:
+/// a whole series fits into either time.
+pub(crate) const FAST_HOST_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// If no host answers, a probe is repeated after this pause. Chosen: ARP inspection allows 15 frames a second.
 pub(crate) const HOST_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time between two probes for any host while their result is not urgent.
-const IDLE_HOST_PROBE_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const IDLE_HOST_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The time for all probes of a new vip.
 pub(crate) const NEW_VIP_PROBE_TIME: Duration = NEW_VIP_PROBE_INTERVAL.saturating_mul(PROBES_IN_A_SERIES as u32);
@@ -89,46 +88,20 @@ pub(crate) struct Answers {
 }
 
 /// Repeated probes of the same addresses.
-#[derive(Debug, Clone, Copy, Default)]
-struct Series {
-    sent: u8,
-    next_at: AwakeTime,
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Series {
+    pub(crate) sent: u8,
+    /// When the wait for an answer to the last probe ends.
+    pub(crate) next_at: AwakeTime,
 }
 
 impl Series {
-    fn is_complete(self) -> bool {
+    pub(crate) fn is_complete(self) -> bool {
         self.sent >= PROBES_IN_A_SERIES
     }
 
-    fn record_probe(&mut self, next_at: AwakeTime) {
-        *self = Self { sent: self.sent.saturating_add(1), next_at };
-    }
-}
-
-/// The state of [`Prober::run_kernel_series`] for one silent node.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct KernelProbes {
-    series: Series,
-    began: AwakeTime,
-    /// True if a probe got no answer in time.
-    was_repeated: bool,
-    /// True if the first two probes got no answer.
-    has_lost_two: bool,
-    /// True if another host was heard during this series, so this node is not cut off.
-    is_host_heard: bool,
-}
-
-impl KernelProbes {
-    pub(crate) fn next_at(self) -> AwakeTime {
-        self.series.next_at
-    }
-
-    pub(crate) fn has_lost_two(self) -> bool {
-        self.has_lost_two
-    }
-
-    pub(crate) fn was_repeated(self) -> bool {
-        self.was_repeated
+    pub(crate) fn with_probe(self, next_at: AwakeTime) -> Self {
+        Self { sent: self.sent.saturating_add(1), next_at }
     }
 }
 
@@ -148,12 +121,8 @@ pub(crate) struct Prober {
     vips: BTreeMap<Purpose, BTreeMap<IpAddr, (Series, Answers)>>,
     /// The hosts that do proxy ARP.
     proxies: BTreeSet<MacAddr>,
-    host_heard_at: AwakeTime,
-    /// The number of probes for any host since one was heard, and the time of the last one.
-    host_probes: u8,
-    hosts_probed_at: AwakeTime,
-    /// The times of the probes of [`Prober::run_kernel_series`] in the last second.
-    kernel_probes: Vec<AwakeTime>,
+    /// The times of the probes that count for [`KERNEL_PROBES_PER_SECOND`].
+    recent_kernel_probes: Vec<AwakeTime>,
     outgoing: Probes,
 }
 
@@ -164,7 +133,7 @@ impl Prober {
 
     pub(crate) fn set_time(&mut self, now: AwakeTime) {
         self.now = now;
-        self.kernel_probes.retain(|at| now < *at + Duration::from_secs(1));
+        self.recent_kernel_probes.retain(|at| now < *at + Duration::from_secs(1));
     }
 
     /// Divides the periodic probes of the node among this number of LANs.
@@ -187,17 +156,11 @@ impl Prober {
     }
 
     /// Queues probes for the addresses of gateways or nodes.
-    fn send_to_hosts(&mut self, addresses: impl Iterator<Item = IpAddr>, to: MacAddr) {
+    pub(crate) fn send_to_hosts(&mut self, addresses: impl Iterator<Item = IpAddr>, to: MacAddr) {
         for address in addresses {
             self.outgoing.addresses.insert(address, to);
             self.outgoing.hosts.insert(address);
         }
-    }
-
-    /// Notes that a host has sent any frame.
-    pub(crate) fn hear_any(&mut self) {
-        self.host_heard_at = self.now;
-        self.host_probes = 0;
     }
 
     /// Notes that a host has answered for this address.
@@ -221,114 +184,32 @@ impl Prober {
         }
     }
 
-    /// Counts the silence of the LAN from now on.
-    pub(crate) fn restart_silence(&mut self) {
-        self.host_heard_at = self.now;
-    }
-
-    pub(crate) fn host_heard_at(&self) -> AwakeTime {
-        self.host_heard_at
-    }
-
-    /// Probes these addresses if nothing was heard for a while, to find out whether this node hears any host.
+    /// Makes sure that this node hears the ARP requests of clients.
     ///
-    /// `is_urgent` shortens that while from 10 s to 1 s.
-    pub(crate) fn probe_hosts(&mut self, addresses: impl Iterator<Item = IpAddr>, is_urgent: bool) {
-        let pause = if self.now.since_start() < STARTUP_TIME && self.host_heard_at.since_start() < STARTUP_TIME / 5 {
-            // A node that hears no host knows it when its start ends.
-            STARTUP_TIME / 5
-        } else if is_urgent || self.host_probes > 0 {
-            HOST_PROBE_INTERVAL
-        } else {
-            IDLE_HOST_PROBE_INTERVAL
-        };
-        if self.now < self.hosts_probed_at.max(self.host_heard_at) + pause {
-            return;
-        }
-
-        self.hosts_probed_at = self.now;
-        self.host_probes = self.host_probes.saturating_add(1);
-        self.send_to_hosts(addresses, MacAddr::BROADCAST);
+    /// Crate `layer2` opens its socket only for a vip or a probe. So if no probe is queued, this queues a harmless one.
+    pub(crate) fn listen_for_clients(&mut self) {
         if self.outgoing.addresses.is_empty() {
-            // Any probe opens the socket on which the ARP request of a client is heard.
             self.broadcast(NO_HOST.first().copied());
         }
     }
 
-    /// True if a whole series of [`Prober::probe_hosts`] got no answer.
-    pub(crate) fn finds_no_host(&self) -> bool {
-        self.host_probes > PROBES_IN_A_SERIES
-    }
-
-    /// Continues the probes of a silent node. `has_answered` is true if its kernel has answered one of them.
-    ///
-    /// Returns true if the result can be trusted: the kernel has answered or has missed a whole series, and this node
-    /// was not cut off meanwhile.
-    pub(crate) fn run_kernel_series(
-        &mut self,
-        probes: &mut KernelProbes,
-        target: KernelTarget<'_>,
-        has_answered: bool,
-    ) -> bool {
-        let has_heard_since_start = probes.series.sent > 0 && self.host_heard_at >= probes.began;
-        if has_heard_since_start && self.now <= probes.next_at() + LATE_ANSWER_WINDOW {
-            probes.is_host_heard = true;
-        }
-        if self.now < probes.next_at() {
-            return false;
-        }
-
-        probes.has_lost_two |= probes.series.sent >= 2 && !has_answered;
-        if probes.is_host_heard && (has_answered || probes.series.is_complete()) {
-            return !self.may_be_cut_off();
-        }
-
-        // No host was heard during the series, so the fault may have been at this node. Now it hears hosts again.
-        if probes.series.is_complete() && has_heard_since_start {
-            probes.series.sent = 0;
-        }
-        if !probes.series.is_complete() && self.kernel_probes.len() < KERNEL_PROBES_PER_SECOND {
-            self.send_kernel_probe(probes, target);
-        }
-        false
-    }
-
-    /// True if no frame has arrived for so long that [`Prober::probe_if_quiet`] should have got an answer.
-    fn may_be_cut_off(&self) -> bool {
-        self.now >= self.host_heard_at + QUIET_AFTER + QUIET_PROBE_INTERVAL
-    }
-
-    /// A repeated probe also goes to the gateways if no host was heard yet, to show that this node is not cut off.
-    fn send_kernel_probe(&mut self, probes: &mut KernelProbes, target: KernelTarget<'_>) {
-        if probes.series.sent == 0 {
-            probes.began = self.now;
-            probes.is_host_heard = self.host_heard_at >= self.now;
-        } else {
-            probes.was_repeated = true;
-            if !probes.is_host_heard {
-                self.kernel_probes.push(self.now);
-                self.send_to_hosts(target.gateways.iter().copied(), MacAddr::BROADCAST);
-            }
-        }
-        probes.series.record_probe(self.now + KERNEL_PROBE_INTERVAL);
-        self.kernel_probes.push(self.now);
-        self.probe_node(target);
-    }
-
-    /// Probes the gateways and a silent node if no frame arrives. Without their answers, this node would count as deaf.
-    pub(crate) fn probe_if_quiet(&mut self, target: KernelTarget<'_>) {
-        let quiet = self.now.since(self.host_heard_at);
-        let pause = if quiet < DEAF_AFTER { QUIET_PROBE_INTERVAL } else { HOST_PROBE_INTERVAL };
-        if quiet < QUIET_AFTER || self.now < self.hosts_probed_at + pause {
-            return;
-        }
-
-        // The first attempt is no broadcast, because the kernel of a paused speaker answers it.
-        if self.hosts_probed_at > self.host_heard_at {
+    /// Probes a silent node by unicast, and with `asks_gateways` also the gateways.
+    pub(crate) fn probe_node(&mut self, target: KernelTarget<'_>, asks_gateways: bool) {
+        if asks_gateways {
             self.send_to_hosts(target.gateways.iter().copied(), MacAddr::BROADCAST);
         }
-        self.probe_node(target);
-        self.hosts_probed_at = self.now;
+        self.send_to_hosts(target.addresses.iter().copied(), target.mac);
+    }
+
+    /// Like [`Prober::probe_node`], but sends nothing and returns false at the limit of [`KERNEL_PROBES_PER_SECOND`].
+    pub(crate) fn probe_node_within_limit(&mut self, target: KernelTarget<'_>, asks_gateways: bool) -> bool {
+        if self.recent_kernel_probes.len() >= KERNEL_PROBES_PER_SECOND {
+            return false;
+        }
+        let probes = if asks_gateways { 2 } else { 1 };
+        self.recent_kernel_probes.extend(std::iter::repeat_n(self.now, probes));
+        self.probe_node(target, asks_gateways);
+        true
     }
 
     /// Sends one probe for a gateway or a node. The caller counts the answer.
@@ -337,13 +218,9 @@ impl Prober {
         self.outgoing.hosts.insert(address);
     }
 
-    fn probe_node(&mut self, target: KernelTarget<'_>) {
-        self.send_to_hosts(target.addresses.iter().copied(), target.mac);
-    }
-
     /// True if a silent node was probed in the last second.
     pub(crate) fn has_probed_kernels(&self) -> bool {
-        !self.kernel_probes.is_empty()
+        !self.recent_kernel_probes.is_empty()
     }
 
     /// Begins or continues the series before a claim. Returns the answers at its end. `is_new`: no node has answered
@@ -401,10 +278,12 @@ impl Prober {
             return vips.remove(&vip).map(|(_, answers)| answers);
         }
 
-        series.record_probe(self.now + pause);
+        *series = series.with_probe(self.now + pause);
         match purpose {
-            // A claim has no time for a second step, because some proxies answer late on purpose.
+            // A claim looks for proxy ARP with each probe. It cannot wait for a further one, because some proxies answer
+            // late on purpose.
             Purpose::Claim => self.broadcast([no_host(vip)]),
+            // Only the answers to the last probe count.
             Purpose::Conflict | Purpose::Poll | Purpose::AnswerCheck => *answers = Answers::default(),
         }
         self.broadcast([vip]);
@@ -483,10 +362,8 @@ mod tests {
         let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[silent], gateways: &[gateway].into() };
         let mut prober = Prober::default();
 
-        prober.set_time(AwakeTime::from_secs(60));
-        prober.probe_hosts([expected].into_iter(), true);
-        prober.set_time(AwakeTime::from_secs(61));
-        prober.probe_if_quiet(target);
+        prober.send_to_hosts([expected].into_iter(), MacAddr::BROADCAST);
+        prober.probe_node(target, true);
         prober.probe_once(watched, MacAddr([4; 6]));
         prober.run_claim_series(VIP, true);
 

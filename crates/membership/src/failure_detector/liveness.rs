@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::prober::{KernelProbes, KernelTarget, Prober};
+use crate::failure_detector::hearing::Hearing;
+use crate::failure_detector::kernel_probes::KernelProbes;
+use crate::prober::{KernelTarget, Prober};
 use crate::timing::{AwakeTime, OVERDUE_AFTER, Timing};
 use crate::wire::observation::{MemberId, ObservationKind};
 
@@ -136,13 +138,19 @@ impl Liveness {
     }
 
     /// Probes the kernel of a late node. Returns true if this node suspects the speaker from now on.
-    pub(crate) fn probe(&mut self, now: AwakeTime, target: KernelTarget<'_>, prober: &mut Prober) -> bool {
+    pub(crate) fn probe(
+        &mut self,
+        now: AwakeTime,
+        target: KernelTarget<'_>,
+        hearing: Hearing,
+        prober: &mut Prober,
+    ) -> bool {
         if !self.is_late(now) {
             return false;
         }
         let suspect_at = self.suspect_at();
         let Some(watch) = &mut self.watch else { return false };
-        let is_probed = prober.run_kernel_series(&mut watch.probes, target, self.has_kernel);
+        let is_probed = watch.probes.run(target, self.has_kernel, hearing, prober);
         if !is_probed || now < suspect_at || watch.suspected_at.is_some() {
             return false;
         }
@@ -190,10 +198,10 @@ impl Liveness {
 
     /// The next step of a failover. Longer waits need no deadline, because each own hello causes a call.
     pub(crate) fn deadline(&self, now: AwakeTime) -> Option<AwakeTime> {
-        let of_watch =
-            self.watch.into_iter().flat_map(|watch| [self.late_at(), watch.probes.next_at(), self.suspect_at()]);
+        let of_watch = self.watch.into_iter().flat_map(|_| [self.late_at(), self.suspect_at()]);
+        let next_probe = self.watch.and_then(|watch| watch.probes.deadline());
         let refutations = self.suspected_at().into_iter().chain(self.confirmed_at).map(|at| at + REFUTATION_TIME);
-        of_watch.chain(refutations).filter(|at| *at > now).min()
+        of_watch.chain(next_probe).chain(refutations).filter(|at| *at > now).min()
     }
 
     /// What this node says about the speaker while it watches it.
@@ -249,13 +257,13 @@ impl Liveness {
 
     /// True if hellos and a probe got lost, provided that the node is alive.
     pub(crate) fn has_lost_frames(&self) -> bool {
-        self.watch.is_some_and(|watch| watch.probes.was_repeated())
+        self.watch.is_some_and(|watch| watch.probes.was_repeated)
     }
 
     /// True if the hellos are late, and two probes in a row got no answer. Chosen: a good link can lose one, and
     /// even a link with 30 % loss seldom loses three.
     pub(crate) fn has_missed_two_probes(&self) -> bool {
-        self.watch.is_some_and(|watch| watch.probes.has_lost_two())
+        self.watch.is_some_and(|watch| watch.probes.has_lost_two)
     }
 
     pub(crate) fn witnesses(&self) -> usize {
@@ -336,6 +344,7 @@ mod tests {
         let target =
             KernelTarget { mac: MacAddr([2; 6]), addresses: &[[192, 0, 2, 1].into()], gateways: &BTreeSet::new() };
         let mut prober = Prober::default();
+        let mut hearing = Hearing::default();
         let mut liveness = Liveness::default();
         liveness.start_watching(AwakeTime::ZERO);
 
@@ -344,7 +353,7 @@ mod tests {
             let now = AwakeTime::from_millis(millis);
             prober.set_time(now);
             if case.host_heard_from.is_some_and(|from| millis >= from) {
-                prober.hear_any();
+                hearing.hear(now);
             }
             liveness.has_kernel |= case.kernel_answers_at == Some(millis);
             if case.second_suspicion_at == Some(millis) {
@@ -354,7 +363,7 @@ mod tests {
                 liveness.hear_sign_of_life(now);
             }
 
-            liveness.probe(now, target, &mut prober);
+            liveness.probe(now, target, hearing, &mut prober);
             probes += prober.take_probes().addresses.len();
             liveness.count_witnesses(now);
             if liveness.is_dead(now, case.confidence) {

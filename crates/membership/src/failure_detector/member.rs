@@ -7,6 +7,7 @@ use std::time::Duration;
 use ironlb_model::{Health, LinkQuality, MacAddr, NodeName};
 
 use crate::claim_table::ReceivedTable;
+use crate::failure_detector::hearing::Hearing;
 use crate::failure_detector::liveness::{Confidence, Liveness};
 use crate::prober::{KernelTarget, Prober};
 use crate::timing::{AwakeTime, FIRST_PARTS_TIMEOUT, OVERDUE_AFTER, PARTS_TIMEOUT, Timing};
@@ -267,8 +268,19 @@ impl Member {
     }
 
     /// See [`Liveness::probe`].
-    pub(crate) fn probe(&mut self, awake: AwakeTime, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
-        self.liveness.probe(awake, KernelTarget { mac: self.mac, addresses: &self.addresses, gateways }, prober)
+    pub(crate) fn probe(
+        &mut self,
+        awake: AwakeTime,
+        gateways: &BTreeSet<IpAddr>,
+        hearing: Hearing,
+        prober: &mut Prober,
+    ) -> bool {
+        self.liveness.probe(
+            awake,
+            KernelTarget { mac: self.mac, addresses: &self.addresses, gateways },
+            hearing,
+            prober,
+        )
     }
 
     /// Declares a suspected speaker dead if the witnesses sufficed at `read_until`. Later frames may still be unread.

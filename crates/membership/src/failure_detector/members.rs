@@ -8,6 +8,7 @@ use ironlb_model::{Health, LinkQuality, LostHellos, MacAddr, NodeName};
 
 use crate::claim_table::MAX_CLAIMS;
 use crate::failure_detector::hash_ring::{AllMembers, HashRing};
+use crate::failure_detector::hearing::Hearing;
 use crate::failure_detector::liveness::Confidence;
 use crate::failure_detector::member::{HelloEffect, Member, Receiver};
 use crate::io::Expected;
@@ -48,6 +49,15 @@ pub(crate) struct Review {
     /// True if [`Members::reachable`] has changed for another reason.
     pub(crate) has_changed: bool,
     pub(crate) urgency: Urgency,
+}
+
+/// Why this node counts as deaf (rule 8).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Deafness {
+    /// No host was heard for [`DEAF_AFTER`], and at least one other speaker still counts as alive.
+    LostAllHosts,
+    /// No other speaker is alive, although some should be, and no host answers the probes.
+    FoundNoHost,
 }
 
 /// The state of a speaker that its next hello overwrites.
@@ -112,6 +122,7 @@ pub struct Members {
     unreachable: BTreeSet<MemberId>,
     last_death_at: AwakeTime,
 
+    hearing: Hearing,
     has_unread_frames: bool,
     loses_frames_until: AwakeTime,
     /// The highest own sequence number in an observation that this node is heard, and in a suspicion about it.
@@ -275,6 +286,13 @@ impl Members {
         }
     }
 
+    /// Notes that a host has sent any frame. Returns the deafness that this frame ends.
+    pub(crate) fn hear_any(&mut self) -> Option<Deafness> {
+        let ended = self.deafness();
+        self.hearing.hear(self.awake);
+        ended
+    }
+
     /// A host has answered for this address.
     pub(crate) fn hear_host(&mut self, address: IpAddr) {
         self.all.values_mut().for_each(|member| member.hear_host(address, self.awake));
@@ -286,6 +304,20 @@ impl Members {
             if let Some(member) = self.all.get_mut(&id) {
                 member.start_watching(self.awake);
             }
+        }
+    }
+
+    /// See [`Hearing::restart_silence`].
+    pub(crate) fn restart_silence_of_lan(&mut self) {
+        self.hearing.restart_silence(self.awake);
+    }
+
+    /// Probes the gateways and some nodes if no speaker is alive, because then nothing else shows that the link works.
+    pub(crate) fn search_hosts(&mut self, gateways: &BTreeSet<IpAddr>, has_waiting_vips: bool, prober: &mut Prober) {
+        if self.misses_all() {
+            let nodes: Vec<_> = self.expected_alive().filter_map(|other| other.address).take(PROBED_NODES).collect();
+            let is_urgent = has_waiting_vips || self.is_searching();
+            self.hearing.search_hosts(gateways.iter().copied().chain(nodes), is_urgent, prober);
         }
     }
 
@@ -329,16 +361,17 @@ impl Members {
         let mut has_new_suspicion = false;
         for id in self.hash_ring.watched_ids() {
             if let Some(member) = self.all.get_mut(&id)
-                && member.probe(self.awake, gateways, prober)
+                && member.probe(self.awake, gateways, self.hearing, prober)
             {
                 self.suspects.insert(id);
                 has_new_suspicion = true;
             }
         }
 
-        let late = self.watched().filter(|member| member.liveness().is_late(self.awake));
+        let late = self.hash_ring.watched(&self.all).filter(|member| member.liveness().is_late(self.awake));
         if let Some(member) = late.max_by_key(|member| member.liveness().has_kernel_answered()) {
-            prober.probe_if_quiet(KernelTarget { mac: member.mac(), addresses: member.addresses(), gateways });
+            let target = KernelTarget { mac: member.mac(), addresses: member.addresses(), gateways };
+            self.hearing.probe_if_quiet(target, prober);
         }
         has_new_suspicion
     }
@@ -404,18 +437,13 @@ impl Members {
     }
 
     /// True if a speaker has been missing for less than ten minutes. It may be behind a partition.
-    pub(crate) fn is_searching(&self) -> bool {
+    fn is_searching(&self) -> bool {
         if self.awake >= self.last_death_at + SEARCH_TIME {
             return false;
         }
         let expected = self.expected.iter().filter(|other| other.takes_part).count();
         let is_missing = |member: &Member| !member.is_alive() && !member.has_left() && !self.is_alive(member.node());
         expected > self.all.len() || self.all.values().any(is_missing)
-    }
-
-    /// The addresses of some nodes that should answer a probe.
-    pub(crate) fn expected_addresses(&self) -> impl Iterator<Item = IpAddr> {
-        self.expected_alive().filter_map(|other| other.address).take(PROBED_NODES)
     }
 
     /// Two watched nodes, for the test of this node's link.
@@ -474,20 +502,22 @@ impl Members {
     }
 
     /// True if other speakers should be on this LAN, and none is alive.
-    pub(crate) fn misses_all(&self) -> bool {
+    fn misses_all(&self) -> bool {
         self.all.values().all(|member| !member.is_alive()) && self.expected_alive().next().is_some()
     }
 
-    /// True if this node hears no host, although other speakers should be there.
-    pub(crate) fn is_deaf(&self, prober: &Prober) -> bool {
-        self.has_lost_all_hosts(prober) || prober.finds_no_host() && self.misses_all()
+    pub(crate) fn hearing(&self) -> Hearing {
+        self.hearing
     }
 
-    /// True if no host was heard for [`DEAF_AFTER`], and at least one other speaker still counts as alive.
-    pub(crate) fn has_lost_all_hosts(&self, prober: &Prober) -> bool {
-        let silent = self.awake.since(prober.host_heard_at());
+    /// `None` if this node hears a host, or expects no other speaker.
+    pub(crate) fn deafness(&self) -> Option<Deafness> {
+        let silent = self.awake.since(self.hearing.heard_at());
         let timeouts = self.watched().map(|member| member.liveness().silence_timeout());
-        silent > DEAF_AFTER && timeouts.max().is_some_and(|longest| silent > longest)
+        if silent > DEAF_AFTER && timeouts.max().is_some_and(|longest| silent > longest) {
+            return Some(Deafness::LostAllHosts);
+        }
+        (self.hearing.finds_no_host() && self.misses_all()).then_some(Deafness::FoundNoHost)
     }
 
     /// True if this node [hears no running node](Members::hears_no_running_node), or lacks the key of one.
@@ -660,7 +690,7 @@ mod tests {
         while members.awake() < end {
             members.advance_time(Duration::from_millis(20));
             prober.set_time(members.awake());
-            prober.hear_any();
+            members.hear_any();
             members.review(&BTreeSet::new(), false, &mut prober);
         }
     }

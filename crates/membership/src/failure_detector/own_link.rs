@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use ironlb_model::{LinkQuality, MacAddr};
 
+use crate::failure_detector::hearing::Hearing;
 use crate::failure_detector::members::Members;
-use crate::prober::Prober;
+use crate::prober::{LINK_PROBE_INTERVAL, Prober};
 use crate::timing::AwakeTime;
 use crate::wire::observation::MemberId;
 
@@ -24,9 +25,6 @@ const TEST_DURATION: Duration = Duration::from_secs(4);
 /// may only have been unlucky, and this one must not look better. Chosen: with 2 % loss, nine of ten such tests find
 /// it.
 const COMPARISON_DURATION: Duration = Duration::from_secs(15);
-
-/// The time for each answer. Chosen: the rate of the answer check, which pauses meanwhile.
-const LINK_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// This many results count for each host: those of the last 29 s. Older ones are forgotten.
 const COUNTED_PROBES: u32 = 48;
@@ -97,6 +95,8 @@ pub(crate) struct OwnLink {
 
 impl OwnLink {
     /// The hellos of this speaker were late, or it says that those of this node are.
+    ///
+    /// A test starts only if two different nodes were late, because one late node may have a bad link itself.
     pub(crate) fn note_late_hellos(&mut self, speaker: MemberId, now: AwakeTime) {
         if let Some((node, at)) = self.late.replace((speaker.node, now))
             && node != speaker.node
@@ -145,7 +145,7 @@ impl OwnLink {
             self.test_until(now + LINK_PROBE_INTERVAL);
         }
         if now >= self.next_probe_at {
-            self.count_missing_answer(prober);
+            self.count_missing_answer(now, members.hearing());
             if self.is_testing(now) {
                 self.step(members.nodes_to_probe(), gateway, prober);
             } else {
@@ -155,12 +155,12 @@ impl OwnLink {
         before != (self.quality(members), self.is_lossy())
     }
 
-    fn count_missing_answer(&mut self, prober: &Prober) {
+    fn count_missing_answer(&mut self, now: AwakeTime, hearing: Hearing) {
         let Some(host) = self.awaited.take().and_then(|address| self.hosts.get_mut(&address)) else { return };
         self.answers = 0;
-        self.missed_at = Some(prober.now());
+        self.missed_at = Some(now);
         // Without any frame, the link or the switch is down. Other rules handle that.
-        if prober.host_heard_at() > host.probed_at {
+        if hearing.heard_at() > host.probed_at {
             host.record(true);
         }
     }
@@ -192,6 +192,7 @@ impl OwnLink {
         if hosts.iter().any(|host| host.answers_in_a_row >= ANSWERS_TO_CLEAR) {
             self.doubtful_until = None;
         }
+        // The test goes on while the link is doubtful, or may become so.
         if self.doubtful_until.is_some() || hosts.iter().filter(|host| host.missed != 0).count() >= 2 {
             self.test_until(now + TEST_DURATION);
         }
@@ -199,6 +200,7 @@ impl OwnLink {
         let fewest = hosts.iter().map(|host| host.missed.count_ones()).min().unwrap_or_default();
         if fewest > 0 {
             if self.doubtful_until.is_none() {
+                // Losses that begin just after this node took vips may come from a flood to one of them.
                 self.may_be_flooded = self.inherited_at.is_some_and(|at| now < at + FLOOD_WINDOW);
             }
             self.doubtful_until = Some(now + DOUBTFUL_FOR);
@@ -260,11 +262,13 @@ mod tests {
     /// Tests the link with 100 probes, which takes 20 s.
     fn run_test(link: &mut OwnLink, members: &Members, is_lost: impl Fn(u32) -> bool) {
         let mut prober = Prober::default();
+        let mut members = members.clone();
         link.note_bad_link(AwakeTime::ZERO);
         for probe in 1..=100 {
-            prober.set_time(AwakeTime::ZERO + LINK_PROBE_INTERVAL * probe);
-            prober.hear_any();
-            link.run(members, None, &mut prober);
+            members.advance_time(LINK_PROBE_INTERVAL);
+            members.hear_any();
+            prober.set_time(members.awake());
+            link.run(&members, None, &mut prober);
             for (address, mac) in prober.take_probes().addresses {
                 if !is_lost(probe) {
                     link.hear(address, mac);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ironlb_model::MacAddr;
 
+use crate::failure_detector::hearing::Hearing;
 use crate::prober::{Prober, Purpose};
 use crate::timing::AwakeTime;
 
@@ -60,7 +61,7 @@ impl OwnerPolling {
     /// Continues the probes of the current vip, and goes on to the next one when they end.
     ///
     /// Returns the vips for which no node answers. They are not polled any longer.
-    pub(crate) fn find_free(&mut self, prober: &mut Prober) -> Vec<IpAddr> {
+    pub(crate) fn find_free(&mut self, hearing: Hearing, prober: &mut Prober) -> Vec<IpAddr> {
         let mut free = Vec::new();
         loop {
             if self.current.is_none_or(|vip| !self.vips.contains_key(&vip)) {
@@ -77,26 +78,32 @@ impl OwnerPolling {
                 self.vips.insert(vip, (prober.now(), Some(*owner)));
                 self.silent = None;
             } else {
-                free.extend(self.release_unanswered(vip, prober));
+                free.extend(self.release_unanswered(vip, prober.now(), hearing));
             }
         }
     }
 
     /// Stops polling a vip that got no answer, and all other vips of its owner if that node is dead. Returns them.
-    fn release_unanswered(&mut self, vip: IpAddr, prober: &Prober) -> Vec<IpAddr> {
+    fn release_unanswered(&mut self, vip: IpAddr, now: AwakeTime, hearing: Hearing) -> Vec<IpAddr> {
         let Some((_, owner)) = self.vips.remove(&vip) else { return Vec::new() };
         let mut released = vec![vip];
 
+        let silent_since = match self.silent {
+            Some((silent, since)) if silent == owner => since,
+            _ => now,
+        };
+        self.silent = Some((owner, silent_since));
+
         // One silent vip may have been withdrawn, and a node that hears no host may be cut off.
-        let (_, since) = *self.silent.get_or_insert((owner, prober.now()));
-        let is_owner_dead = prober.now() >= since + OWNER_DEAD_AFTER && prober.host_heard_at() > since;
+        let is_owner_dead = now >= silent_since + OWNER_DEAD_AFTER && hearing.heard_at() > silent_since;
         if is_owner_dead {
             released.extend(self.vips.extract_if(.., |_, (_, other)| *other == owner).map(|(vip, _)| vip));
         }
         released
     }
 
-    /// The vip with the oldest answer: of a silent owner, or else in turn of the next owner and of all.
+    /// Chooses the vip with the oldest answer. The vips of a silent owner come first. Otherwise the choice alternates
+    /// between all vips and those of the next owner, so that each owner is probed often.
     fn choose_next_vip(&mut self) -> Option<IpAddr> {
         self.is_turn_of_owner = !self.is_turn_of_owner;
 
@@ -140,9 +147,10 @@ mod tests {
         let all = (0..vips).map(|n| (vip(n), (AwakeTime::ZERO, Some(owner(n)))));
         let mut polling = OwnerPolling { vips: all.collect(), ..OwnerPolling::default() };
         let (mut prober, mut times, mut probes) = (Prober::default(), Vec::new(), 0);
+        let mut hearing = Hearing::default();
         for millis in (0..120_000).step_by(25) {
             prober.set_time(AwakeTime::from_millis(millis));
-            for free in polling.find_free(&mut prober) {
+            for free in polling.find_free(hearing, &mut prober) {
                 assert!((0..vips).any(|n| vip(n) == free && is_silent(n)), "a node answers for {free}");
                 times.push(millis);
             }
@@ -153,7 +161,7 @@ mod tests {
                     .for_each(|n| prober.hear(probed, owner(n), true));
             }
             if hears_hosts {
-                prober.hear_any();
+                hearing.hear(prober.now());
             }
             assert!(probes <= 1 + millis / 200, "{probes} probes after {millis} ms");
         }
