@@ -115,7 +115,7 @@ impl Liveness {
     }
 
     /// The node is running, although its speaker may not be.
-    pub(crate) fn hear_kernel(&mut self) {
+    pub(crate) fn note_running_node(&mut self) {
         self.has_kernel = true;
     }
 

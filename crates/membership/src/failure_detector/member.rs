@@ -32,6 +32,69 @@ pub(crate) struct Receiver {
     pub(crate) has_room: bool,
 }
 
+/// Tells the new hellos of one speaker from copies and replays.
+#[derive(Debug, Clone)]
+struct ReplayFilter {
+    /// The sequence number of its last hello, or 0.
+    sequence: u64,
+    /// Hellos up to this sequence number are old. A suspicion can show a later hello than this node has received.
+    old_up_to: u64,
+    /// The sequence number of this node when the last hello arrived. A hello that quotes a higher one is newer.
+    own_sequence: u64,
+    next_challenge_at: AwakeTime,
+    challenge_pause: Duration,
+}
+
+impl ReplayFilter {
+    fn new(started: u64) -> Self {
+        Self {
+            sequence: 0,
+            old_up_to: started,
+            own_sequence: started,
+            next_challenge_at: AwakeTime::ZERO,
+            challenge_pause: SHORTEST_CHALLENGE_PAUSE,
+        }
+    }
+
+    /// Records a new hello. For a copy or an old hello, the error says what the caller should do.
+    fn accept(&mut self, hello: &Hello, receiver: Receiver) -> Result<(), HelloEffect> {
+        // A watcher gets each broadcast twice.
+        if hello.sequence == self.sequence {
+            return Err(HelloEffect::Ignored);
+        }
+        if !self.is_new(hello, receiver) {
+            return Err(self.hear_old(receiver.awake));
+        }
+
+        self.sequence = hello.sequence;
+        // This can lower the limit, because the sender's clock may have been set back.
+        self.old_up_to = hello.sequence;
+        self.own_sequence = receiver.sequence;
+        self.challenge_pause = SHORTEST_CHALLENGE_PAUSE;
+        Ok(())
+    }
+
+    /// True if the hello is no replay: its sequence number is higher than before, or it quotes a hello that this node
+    /// has sent after the last accepted one.
+    fn is_new(&self, hello: &Hello, receiver: Receiver) -> bool {
+        let mut quoted = hello.observations_about(receiver.id).map(|observation| observation.sequence);
+        hello.sequence > self.old_up_to || quoted.any(|own| self.own_sequence < own && own <= receiver.sequence)
+    }
+
+    /// Handles a hello whose sequence number is too low: a replay, or a sender whose clock is behind.
+    ///
+    /// Returns [`HelloEffect::Old`] if the caller should challenge the sender with a request. A living sender quotes
+    /// the request, so its reply counts as new. Returns [`HelloEffect::Ignored`] in the pause between two challenges.
+    fn hear_old(&mut self, awake: AwakeTime) -> HelloEffect {
+        if awake < self.next_challenge_at {
+            return HelloEffect::Ignored;
+        }
+        self.next_challenge_at = awake + self.challenge_pause;
+        self.challenge_pause = LONGEST_CHALLENGE_PAUSE.min(self.challenge_pause * 2);
+        HelloEffect::Old
+    }
+}
+
 /// Whether a speaker runs. [`Liveness`] computes whether a running one is late or missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Life {
@@ -69,16 +132,9 @@ pub(crate) struct Member {
     mac: MacAddr,
     addresses: Vec<IpAddr>,
     incarnation: u64,
-    /// The sequence number of its last hello, or 0.
-    sequence: u64,
     /// The sequence number of its last triggered update.
     state_version: u64,
-    /// Hellos up to this sequence number are old. A suspicion can show a later hello than this node has received.
-    old_up_to: u64,
-    /// The sequence number of this node when the last hello arrived. A hello that quotes a higher one is newer.
-    own_sequence: u64,
-    next_challenge_at: AwakeTime,
-    challenge_pause: Duration,
+    replays: ReplayFilter,
     health: Health,
     link: LinkQuality,
     /// False if its hellos say that it is deaf.
@@ -117,12 +173,8 @@ impl Member {
             mac: hello.mac,
             addresses: Vec::new(),
             incarnation: hello.incarnation,
-            sequence: 0,
             state_version: 0,
-            old_up_to: started,
-            own_sequence: started,
-            next_challenge_at: AwakeTime::ZERO,
-            challenge_pause: SHORTEST_CHALLENGE_PAUSE,
+            replays: ReplayFilter::new(started),
             health: Health::default(),
             link: LinkQuality::Good,
             hears: true,
@@ -136,18 +188,10 @@ impl Member {
 
     /// Takes the state and the claims of a hello of this speaker, unless the hello is a copy or is old.
     pub(crate) fn hear(&mut self, hello: &Hello, receiver: Receiver) -> HelloEffect {
-        // A watcher gets each broadcast twice.
-        if hello.sequence == self.sequence {
-            return HelloEffect::Ignored;
-        }
-        if !self.is_new(hello, receiver) {
-            return self.hear_old(receiver.awake);
+        if let Err(effect) = self.replays.accept(hello, receiver) {
+            return effect;
         }
 
-        self.sequence = hello.sequence;
-        self.old_up_to = hello.sequence;
-        self.own_sequence = receiver.sequence;
-        self.challenge_pause = SHORTEST_CHALLENGE_PAUSE;
         self.state_version = hello.state_version;
         self.mac = hello.mac;
         self.addresses = hello.ipv4.map(IpAddr::from).into_iter().chain(hello.ipv6.map(IpAddr::from)).collect();
@@ -156,8 +200,9 @@ impl Member {
         self.life = self.life.after(LifeEvent::NewHello(hello.state));
         match hello.state {
             State::Starting => {
-                // The node is alive, so the claims of its last speaker count for `RESTART_GRACE_PERIOD`.
-                self.liveness.hear_kernel();
+                // This hello shows only that the node runs, as the answer to a probe does. So the claims of its last
+                // speaker stay valid for `RESTART_GRACE_PERIOD`.
+                self.liveness.note_running_node();
                 self.incarnation = hello.incarnation;
                 HelloEffect::SignOfLife
             }
@@ -167,26 +212,6 @@ impl Member {
             }
             State::Ready | State::Deaf => self.hear_running(hello, receiver, was_alive),
         }
-    }
-
-    /// True if the hello is no replay: its sequence number is higher than before, or it quotes a hello that this node
-    /// has sent after the last accepted one.
-    fn is_new(&self, hello: &Hello, receiver: Receiver) -> bool {
-        let mut quoted = hello.observations_about(receiver.id).map(|observation| observation.sequence);
-        hello.sequence > self.old_up_to || quoted.any(|own| self.own_sequence < own && own <= receiver.sequence)
-    }
-
-    /// Handles a hello whose sequence number is too low: a replay, or a sender whose clock is behind.
-    ///
-    /// Returns [`HelloEffect::Old`] if the caller should challenge the sender with a request. A living sender quotes
-    /// the request, so its reply counts as new. Returns [`HelloEffect::Ignored`] in the pause between two challenges.
-    fn hear_old(&mut self, awake: AwakeTime) -> HelloEffect {
-        if awake < self.next_challenge_at {
-            return HelloEffect::Ignored;
-        }
-        self.next_challenge_at = awake + self.challenge_pause;
-        self.challenge_pause = LONGEST_CHALLENGE_PAUSE.min(self.challenge_pause * 2);
-        HelloEffect::Old
     }
 
     fn hear_running(&mut self, hello: &Hello, receiver: Receiver, was_alive: bool) -> HelloEffect {
@@ -240,7 +265,7 @@ impl Member {
         let is_suspected = observation.kind.is_suspicion() && observation.sequence >= self.state_version;
         if is_suspected {
             self.liveness.hear_suspicion(awake, witness);
-            self.old_up_to = self.old_up_to.max(observation.sequence);
+            self.replays.old_up_to = self.replays.old_up_to.max(observation.sequence);
         }
         is_suspected
     }
@@ -249,7 +274,7 @@ impl Member {
     pub(crate) fn hear_host(&mut self, address: IpAddr, awake: AwakeTime) {
         // Only late and dead nodes are probed. An earlier frame may be the last one before a death.
         if self.addresses.contains(&address) && !self.is_on_time(awake) {
-            self.liveness.hear_kernel();
+            self.liveness.note_running_node();
         }
     }
 
@@ -353,7 +378,7 @@ impl Member {
 
     /// The sequence number of its last hello.
     pub(crate) fn sequence(&self) -> u64 {
-        self.sequence
+        self.replays.sequence
     }
 
     /// The sequence number of its last triggered update.
@@ -363,7 +388,7 @@ impl Member {
 
     /// False if all its hellos so far seemed old.
     pub(crate) fn was_ever_heard(&self) -> bool {
-        self.sequence > 0
+        self.replays.sequence > 0
     }
 
     pub(crate) fn liveness(&self) -> &Liveness {
@@ -382,7 +407,7 @@ impl Member {
 
     /// What this node says about the speaker in a hello.
     pub(crate) fn observation(&self, kind: ObservationKind) -> Observation {
-        let sequence = if kind == ObservationKind::Changed { self.state_version } else { self.sequence };
+        let sequence = if kind == ObservationKind::Changed { self.state_version } else { self.replays.sequence };
         Observation { kind, member: self.id, mac: self.mac, sequence }
     }
 
@@ -390,9 +415,9 @@ impl Member {
     /// speaker is alive after all, or its state has changed.
     pub(crate) fn has_missed_hello(&self, observation: Observation) -> bool {
         if !self.is_alive() {
-            return observation.sequence > self.old_up_to;
+            return observation.sequence > self.replays.old_up_to;
         }
-        observation.kind == ObservationKind::Changed && observation.sequence > self.sequence
+        observation.kind == ObservationKind::Changed && observation.sequence > self.replays.sequence
     }
 
     /// The health now. The last hello can be seconds old.

@@ -10,38 +10,49 @@ use crate::sender::{Content, Urgency};
 use crate::wire::hello::{Hello, State};
 use crate::wire::observation::{MAX_OBSERVATIONS, MemberId, Observation, ObservationKind};
 
+/// The observation with which a request or a reply addresses the sender of this hello.
+fn reply_address(member: MemberId, hello: &Hello) -> Observation {
+    Observation { kind: ObservationKind::Addressed, member, mac: hello.mac, sequence: hello.sequence }
+}
+
 impl Lan {
     /// Takes a hello. The caller has checked its HMAC.
     pub fn hear(&mut self, now: Timestamp, hello: &Hello) {
         self.hear_any(now);
-        let id = hello.sender();
-        let sender =
-            Observation { kind: ObservationKind::Addressed, member: id, mac: hello.mac, sequence: hello.sequence };
-        let was_late = self.members.is_late(id);
-        let has_turned_bad = hello.link != LinkQuality::Good && self.members.is_watched_with_good_link(id);
-        let (effect, notice) = self.members.hear(id, hello, self.sender.sequence());
+        let member = hello.sender();
+        // The hello overwrites these two facts.
+        let was_late = self.members.is_late(member);
+        let had_good_link = self.members.is_watched_with_good_link(member);
+
+        let own_sequence = self.sender.sequence();
+        let (effect, notice) = self.members.hear(member, hello, own_sequence);
         self.outputs.extend(notice.map(Output::Notice));
 
         match effect {
             HelloEffect::Ignored => {}
-            HelloEffect::Old => self.requests.request(sender),
+            // Only a living speaker can reply to a request, so that tells a wrong clock from a replay.
+            HelloEffect::Old => self.requests.request(reply_address(member, hello)),
             HelloEffect::SignOfLife | HelloEffect::NewHealth | HelloEffect::NewState => {
-                let mut own_observations = hello.observations_about(self.members.own_id());
-                if was_late
-                    || own_observations
-                        .any(|observation| matches!(observation.kind, ObservationKind::Late | ObservationKind::Missing))
-                {
-                    self.own_link.note_late_hellos(id, self.members.awake());
-                }
-                if has_turned_bad {
-                    self.own_link.note_bad_link(self.members.awake());
-                }
+                self.note_signs_of_loss(member, hello, was_late, had_good_link);
                 self.owners.record_epochs(&hello.part);
-                // The claims of a late speaker have ended no offer of this node.
+                // The claim of a late speaker cannot end an offer of this node. That speaker is on time now, so even
+                // unchanged claims need a comparison.
                 self.needs_comparison |= effect != HelloEffect::SignOfLife || was_late;
-                self.read_observations(id, hello);
-                self.follow_up(sender, hello);
+                self.read_observations(member, hello);
+                self.follow_up(member, hello);
             }
+        }
+    }
+
+    /// Late hellos in either direction, or a link that has just turned bad, can start a test of this node's link.
+    fn note_signs_of_loss(&mut self, member: MemberId, hello: &Hello, was_late: bool, had_good_link: bool) {
+        let mut kinds = hello.observations_about(self.members.own_id()).map(|observation| observation.kind);
+        let misses_this_node = kinds.any(|kind| matches!(kind, ObservationKind::Late | ObservationKind::Missing));
+        if was_late || misses_this_node {
+            self.own_link.note_late_hellos(member, self.members.awake());
+        }
+        if had_good_link && hello.link != LinkQuality::Good {
+            self.own_link.note_bad_link(self.members.awake());
         }
     }
 
@@ -54,7 +65,7 @@ impl Lan {
         }
     }
 
-    fn read_observations(&mut self, sender: MemberId, hello: &Hello) {
+    fn read_observations(&mut self, witness: MemberId, hello: &Hello) {
         // The observations of a deaf speaker are out of date.
         if hello.state == State::Deaf {
             return;
@@ -64,7 +75,7 @@ impl Lan {
             if observation.member == own {
                 self.read_own_observation(*observation);
             } else if observation.member.node != own.node {
-                self.read_third_party_observation(sender, *observation);
+                self.read_third_party_observation(witness, *observation);
             }
         }
     }
@@ -85,29 +96,33 @@ impl Lan {
         }
     }
 
-    fn read_third_party_observation(&mut self, sender: MemberId, observation: Observation) {
-        self.members.hear_observation(sender, observation);
+    /// Takes what `witness` says about a third speaker, and asks that speaker for a hello that this node has missed.
+    fn read_third_party_observation(&mut self, witness: MemberId, observation: Observation) {
+        self.members.hear_observation(witness, observation);
         if self.members.has_missed(observation) {
             self.requests.await_hello(observation, Need::UnknownClaims, self.members.awake());
         }
 
-        // No review finds a speaker dead that this node has never heard.
-        if observation.kind == ObservationKind::Dead && self.members.get(observation.member).is_none() {
+        // The wait for a hello delays claims, so it must end when the speaker dies. `review_members` ends it for a member.
+        // For a speaker that this node has never heard, the word of the witness must do.
+        let is_member = self.members.get(observation.member).is_some();
+        if observation.kind == ObservationKind::Dead && !is_member {
             self.requests.stop_awaiting(observation.member);
         }
     }
 
     /// Plans the next hellos to the sender of a new hello.
-    fn follow_up(&mut self, sender: Observation, hello: &Hello) {
+    fn follow_up(&mut self, member: MemberId, hello: &Hello) {
+        let address = reply_address(member, hello);
         if hello.is_request {
-            self.requests.reply(sender, self.owners.part_count());
+            self.requests.reply(address, self.owners.part_count());
         }
 
-        self.requests.stop_awaiting(sender.member);
+        self.requests.stop_awaiting(member);
         let awake = self.members.awake();
-        let is_incomplete = self.members.get(sender.member).is_some_and(|member| member.awaits_parts(awake));
+        let is_incomplete = self.members.get(member).is_some_and(|member| member.awaits_parts(awake));
         if is_incomplete {
-            self.requests.await_hello(sender, Need::NextHello, awake);
+            self.requests.await_hello(address, Need::NextHello, awake);
         }
     }
 
