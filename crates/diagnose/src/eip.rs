@@ -132,6 +132,7 @@ fn first_defaults(snapshot: &Snapshot) -> Vec<(IpFamily, &Eip)> {
     firsts
 }
 
+/// The status of one Eip. `usage` has the addresses that Services hold.
 fn project<'a>(
     snapshot: &Snapshot,
     pools: &AllocatablePools<'a>,
@@ -140,18 +141,19 @@ fn project<'a>(
     facts: &ConditionFacts<'_, '_>,
 ) -> EipProjection<'a> {
     let eip = pools.eip(index);
-    let unavailable = pools.in_use(index);
+    let unavailable = pools.unavailable(index);
     let pool_size = eip.pool.size().saturating_sub(unavailable.size());
 
-    // A Service may keep an address that `pool_size` does not include.
-    let taken = usage.addresses.iter().filter(|held| eip.pool.contains(**held) && !unavailable.contains(**held));
-    let occupied = PoolSize::try_from(taken.count()).is_ok_and(|taken| taken >= pool_size);
+    // A Service may keep an address that `pool_size` does not include. Such an address does not fill the pool.
+    let fills_pool = |held: &&IpAddr| eip.pool.contains(**held) && !unavailable.contains(**held);
+    let held_in_pool = usage.addresses.iter().filter(fills_pool).count();
+    let is_full = PoolSize::try_from(held_in_pool).is_ok_and(|held| held >= pool_size);
 
     EipProjection {
         eip,
         usage: u64::try_from(usage.addresses.len()).unwrap_or(u64::MAX),
         pool_size,
-        occupied,
+        occupied: is_full,
         conflicts: facts.conflicts.len(),
         conditions: conditions(snapshot, pools, index, &usage, facts),
         capacities: usage.capacities,

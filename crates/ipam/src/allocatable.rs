@@ -79,9 +79,9 @@ impl<'a> AllocatablePools<'a> {
         self.in_use.has_service_in(&self.eip(index).pool)
     }
 
-    /// The addresses in the pool of this Eip that no Service can get.
+    /// The addresses in the pool of this Eip that no Service can get, such as those of nodes.
     #[must_use]
-    pub fn in_use(&self, index: EipIndex) -> Pool {
+    pub fn unavailable(&self, index: EipIndex) -> Pool {
         self.in_use.within(&self.eip(index).pool)
     }
 }

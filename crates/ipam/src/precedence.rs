@@ -295,7 +295,7 @@ impl<'a> Precedence<'a> {
         {
             return addresses.first().copied();
         }
-        self.pools.in_use(index).ranges().iter().find(|range| range.family() == family).map(AddressRange::first)
+        self.pools.unavailable(index).ranges().iter().find(|range| range.family() == family).map(AddressRange::first)
     }
 }
 

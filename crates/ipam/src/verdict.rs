@@ -180,23 +180,31 @@ impl Verdict {
 
     /// One entry for each family: the address that the Service holds, or else the one that it may still get back.
     fn allocations_to_record(&self, service: &Service) -> ShortVec<Allocated> {
-        let families = wanted_families(service);
-        let may_return = |ip: &IpAddr| families.contains(&IpFamily::of(*ip)) && !self.released.contains(ip);
+        let held = self.addresses().map(|ip| self.entry_for_held(ip, service));
 
+        // An address that is only missing from the status can come back, unless ironlb itself takes it away.
+        let families = wanted_families(service);
+        let may_return =
+            |old: &&Allocated| families.contains(&IpFamily::of(old.ip)) && !self.released.contains(&old.ip);
+        let recorded = service.record.addresses.iter().filter(may_return).cloned();
+
+        // The first entry of each family wins, so a held address replaces a recorded one.
         let mut entries = ShortVec::<Allocated>::new();
-        for ip in self.addresses().chain(service.record.allocated().filter(may_return)) {
-            if entries.iter().any(|other| IpFamily::of(other.ip) == IpFamily::of(ip)) {
-                continue;
-            }
-            // An address that waits to move to another Eip, or that the Service has lost, keeps its old entry.
-            let is_settled = self.addresses().any(|held| held == ip) && !self.outdated.contains(&ip);
-            if !is_settled && let Some(old) = service.record.addresses.iter().find(|old| old.ip == ip) {
-                entries.push(old.clone());
-            } else {
-                entries.push(Allocated { ip, requested_eip: service.wanted_eip.clone() });
+        for entry in held.chain(recorded) {
+            if entries.iter().all(|other| IpFamily::of(other.ip) != IpFamily::of(entry.ip)) {
+                entries.push(entry);
             }
         }
         entries
+    }
+
+    /// Records the Eip that the Service names now. But an address that waits to move to that Eip keeps its old entry,
+    /// because only the old name shows that the move is still due.
+    fn entry_for_held(&self, ip: IpAddr, service: &Service) -> Allocated {
+        match service.record.addresses.iter().find(|old| old.ip == ip) {
+            Some(old) if self.outdated.contains(&ip) => old.clone(),
+            _ => Allocated { ip, requested_eip: service.wanted_eip.clone() },
+        }
     }
 
     /// The addresses of another load balancer to record. The record outlasts the status, and ends when ironlb serves

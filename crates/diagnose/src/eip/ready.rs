@@ -75,10 +75,10 @@ fn has_address_to_announce(snapshot: &Snapshot, eip: &Eip) -> bool {
 
 /// A text with the first address of the Eip that no Service can get.
 fn describe_unavailable(pools: &AllocatablePools<'_>, index: EipIndex) -> Option<String> {
-    let in_use = pools.in_use(index);
-    let first = in_use.first()?;
+    let unavailable = pools.unavailable(index);
+    let first = unavailable.first()?;
     let by = pools.user(first)?;
-    let more = if in_use.size() > 1 { format!(" and {} more", in_use.size() - 1) } else { String::new() };
+    let more = if unavailable.size() > 1 { format!(" and {} more", unavailable.size() - 1) } else { String::new() };
     Some(format!("; cannot allocate {first} ({by}){more}"))
 }
 
