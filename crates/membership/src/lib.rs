@@ -5,8 +5,7 @@
 //! decides which node should own a vip, and this crate decides when the node may answer. Crate `speaker-core` connects
 //! the two.
 //!
-//! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table, and only through
-//! their methods.
+//! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table.
 //!
 //! | file | decides |
 //! |---|---|
@@ -30,13 +29,15 @@
 //! Invariants:
 //! - a node answers only for a short time after its own last hello, which is less than other nodes wait before they
 //!   take its vips;
-//! - of several claims on a vip, exactly one wins ([`wins`]), and a speaker that hears a better claim stops at once;
-//! - a hello counts only with a valid HMAC, and no hello has an effect for longer than 30 s;
-//! - a process that did not run finds no other node dead;
-//! - the kernel of a silent node is probed before another node takes its vips;
-//! - the suspicion of one node moves no vip while another node hears the owner;
-//! - a new vip is probed before its first answer, and not claimed if another host uses it;
-//! - a node that comes back takes no vip back.
+//! - of several claims on a vip, exactly one wins ([`wins`]), and a speaker that hears a better valid claim stops at once;
+//! - a hello counts only with a valid HMAC, and no hello keeps a speaker alive for longer than 30 s;
+//! - a late call adds at most 30 ms of its delay to the silence of another node;
+//! - a watcher probes the kernel of a silent node before it suspects the node;
+//! - a single witness moves no vip while another node reports that it hears the owner;
+//! - a vip in [`Election::new`] that had no owner is probed before its claim, and not claimed if a host outside the
+//!   cluster uses it;
+//! - a node that comes back alone takes no vip back. Two nodes that were cut off together do, because each was the
+//!   other's second witness.
 //!
 //! `docs/design/membership.md` has the reasons. Start reading at [`Lan`].
 
