@@ -306,7 +306,7 @@ impl fmt::Display for WithholdCause {
             ),
             Self::OwnerWithoutPod { .. } => f.write_str(
                 "externalTrafficPolicy is Local, and the node that still answers for the address has no serving pod of \
-                 this Service; if this persists, check the speaker and kube-proxy on the nodes with its pods",
+                 this Service; if this persists, check the speaker, kube-proxy and the interface on the nodes with its pods",
             ),
             Self::SharedElsewhere { others, .. } => {
                 let names: Vec<String> = others.iter().map(|other| format!("Service {other}")).collect();

@@ -249,8 +249,9 @@ impl<'a> Round<'a> {
 
         let owner = self.view.owners.get(&vip.address);
         let owner_problem = self.problem_of_owner(vip.address, owner);
-        // Other nodes also report a problem that the owner cannot report itself.
-        let must_report = is_reporter || owner_problem.is_some();
+        // Other nodes also report a problem that the owner cannot report itself. An offer to unknown routes may never
+        // be taken, and then only its owner knows that no failover is left.
+        let must_report = is_reporter || offers_to_unknown || owner_problem.is_some();
         let cause = owner_problem.or(refusal).unwrap_or_else(|| reason_of_other_owner(self.candidates, winner, owner));
         if must_report {
             self.decision.to_report.push((vip.address, cause.clone()));

@@ -349,6 +349,13 @@ impl<'a> Announcers<'a> {
             return Some(VipFinding { status: ConditionStatus::False, reason: &problem.reason, message });
         }
 
+        // An owner that has lost its route for `can_reach` answers until another node takes over.
+        let mut own_reports = self.reasons(vip, Protocol::Layer2).filter(|one| one.node == first.1);
+        if let Some(report) = own_reports.find(|one| one.why.reason == Reason::InterfaceNotFound) {
+            let message = format!("{answers}, but only until its speaker stops: {}", report.why.message);
+            return Some(found(ConditionStatus::True, Reason::InterfaceNotFound, message));
+        }
+
         let are_all_off_subnet = reached.iter().all(|(_, node, _)| self.off_subnet.contains(&(address, node)));
         if are_all_off_subnet && !self.causes.eip(vip).is_some_and(|eip| eip.names_network_of(address)) {
             // No node can see whether clients reach the address.

@@ -58,6 +58,19 @@ fn condition_says_that_clients_may_not_reach_an_owner() {
 }
 
 #[test]
+fn condition_names_a_missing_route_only_if_it_is_that_of_the_owner() {
+    let no_route = [("10.0.0.1", "InterfaceNotFound", "no route")];
+    let mut site = holding(&["10.0.0.1"]);
+    add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &[]);
+    add_speaker(&mut site, "n2", &[], &no_route);
+    assert_eq!(announced(&site).unwrap().reason, "Layer2");
+
+    add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &no_route);
+    let message = "node n1 answers on eth0, but only until its speaker stops: no route";
+    assert_eq!(announced(&site), text(ConditionStatus::True, "InterfaceNotFound", message));
+}
+
+#[test]
 fn condition_is_false_while_the_owner_lacks_the_proxy_rules_of_the_family() {
     let mut site = holding(&["10.0.0.1"]);
     add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &[]);

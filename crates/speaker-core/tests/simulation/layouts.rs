@@ -91,6 +91,21 @@ fn owner_with_a_routed_can_reach_reports_that_no_node_takes_its_offer() {
     assert!(withheld.iter().any(|one| one.service.is_some()), "no Service is named as unserved: {withheld:?}");
 }
 
+#[test]
+fn owner_reports_its_lost_route_for_can_reach_while_no_node_takes_its_offer() {
+    let mut cluster = with_routed_can_reach(2, 1);
+    cluster.fault(Fault::MovePods(site::vip(0), vec![0, 1]));
+    cluster.run(1000);
+    cluster.fault(Fault::Stop(1, true));
+
+    cluster.edit_facts(0, |facts| facts.can_reach.clear());
+    cluster.run(1000);
+
+    assert_eq!(owners(&cluster), [site::node_name(0)].into());
+    let withheld = &cluster.decision(0).report.shared.withheld;
+    assert!(withheld.iter().any(|one| one.reason == "InterfaceNotFound"), "{withheld:?}");
+}
+
 /// A new speaker has heard no other one yet, which does not show that hellos are dropped.
 #[test]
 fn starting_owner_answers_until_a_paused_speaker_takes_the_vip() {
