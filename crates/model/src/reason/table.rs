@@ -138,7 +138,8 @@ reasons! {
         ApiServerUnreachable: Error, "A speaker cannot reach the API server, so it serves its addresses from cached \
              objects.",
             "Restore the connection from the node to the API server. Check its default route, which the speaker \
-             needs even if the kubelet does not. Then check its firewall and the switch.";
+             needs even if the kubelet does not. Then check its firewall and the switch. After a firewall reload, \
+             restart kube-proxy, because the speaker connects through its rules.";
         ClockSkew: Warning, "The clock of a node differs from that of the API server. ironlb works, but the times in \
              its conditions and logs are wrong.",
             "Start a time service on the node, such as chrony or systemd-timesyncd.";
