@@ -10,7 +10,7 @@ use ironlb_model::MacAddr;
 use crate::failure_detector::member::Member;
 use crate::timing::AwakeTime;
 use crate::wire::hello::Hello;
-use crate::wire::observation::{MAX_OBSERVATIONS, MemberId, Observation};
+use crate::wire::observation::{MAX_OBSERVATIONS, MemberId, Observation, ObservationKind};
 
 /// The healthy speakers that a node watches in each direction. Chosen: two witnesses remain if two watchers fail.
 const NEIGHBORS: usize = 2;
@@ -109,7 +109,9 @@ impl HashRing {
 
     /// Makes the next hellos repeat this observation, so that it also travels by unicast.
     pub(crate) fn add_change(&mut self, change: Observation, now: AwakeTime) {
-        self.changes.retain(|(older, _)| older.member != change.member || older.kind != change.kind);
+        // An earlier change of a dead speaker would make the receivers wait for its reply.
+        let replaces = |older: &Observation| older.kind == change.kind || change.kind == ObservationKind::Dead;
+        self.changes.retain(|(older, _)| older.member != change.member || !replaces(older));
         self.changes.push_front((change, now));
         self.changes.truncate(MAX_OBSERVATIONS);
     }

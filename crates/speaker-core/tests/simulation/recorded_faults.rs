@@ -274,3 +274,28 @@ fn an_offer_ends_when_the_hellos_of_a_second_owner_are_on_time_again() {
 
     assert_promise_holds(cluster, steps);
 }
+
+/// n2 runs for a moment just before n1 starts. Only n1 has a pod.
+///
+/// The bug: the hellos of n0 repeated both the last change of n2 and its exit, so n1 waited for the claims of n2.
+#[test]
+fn a_new_speaker_does_not_wait_for_one_that_has_just_left() {
+    let vip = ip("192.168.9.0");
+    let services = [Allocate(vip, TrafficPolicy::Local, vec![1])];
+
+    for seed in SEEDS {
+        let mut cluster = with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services);
+        cluster.run(5000);
+        cluster.fault(Terminate(1));
+        cluster.fault(Terminate(2));
+        cluster.run(5000);
+        cluster.fault(Start(2));
+        cluster.fault_after(200, Terminate(2));
+        cluster.run(400);
+
+        cluster.fault(Start(1));
+        cluster.run(1500);
+
+        assert_eq!(Vec::from_iter(cluster.answering(FRONT, vip)), [1], "seed {seed}");
+    }
+}
