@@ -47,7 +47,7 @@ impl Vip<'_> {
 }
 
 /// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is not a vip if it is
-/// on a node on purpose, or if other software announces it.
+/// hidden, if it is on a node on purpose, or if other software announces it.
 #[must_use]
 pub fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     group_by_address(&holders(snapshot), snapshot, memory)
@@ -117,6 +117,10 @@ fn vip_of<'a>(
     nodes: &BTreeMap<IpAddr, &'a NodeName>,
 ) -> Option<Vip<'a>> {
     let (address, _) = *holders.first()?;
+    // The controller writes the Services of a shared address one by one. While they differ, the address is announced.
+    if holders.iter().all(|(_, (service, _))| service.hides(address)) {
+        return None;
+    }
     let holders = Holders::new(IpFamily::of(address), holders.iter().map(|(_, served)| *served).collect());
     let (service, _) = *holders.served.first()?;
 

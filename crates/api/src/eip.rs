@@ -96,6 +96,10 @@ pub struct EipSpec {
     /// If true, a Service that does not match `namespaces` and the selectors gets no address, even if it requests this
     /// Eip or one of its addresses. Default: false.
     pub enforce_selectors: Option<bool>,
+    /// An address is announced only while one of these selectors matches the labels of a Service that has the address.
+    /// Other Services get and keep their addresses as usual. This is not a security boundary. Default: all Services.
+    #[schemars(length(max = 64))]
+    pub announced_service_selectors: Option<Vec<LabelSelector>>,
     /// Which Services may share an address: those in the same namespace (`Namespace`), those in any namespace
     /// (`Cluster`), or none (`Never`). The Services must request the address or have the same sharing key, and must use
     /// different ports. Default: `Namespace`.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_ipam::Verdict;
 use ironlb_model::well_known::condition::ROUTE_RESTRICTIONS;
-use ironlb_model::{Condition, ConditionStatus, EipName, Reason, Service, Snapshot};
+use ironlb_model::{Condition, ConditionStatus, EipName, Reason, Service, Snapshot, restrictions_entry};
 
 /// Chosen: ironlb announces two addresses of a Service, and eight entries fit into the 32 KiB of a message.
 const MAX_ADDRESSES: usize = 8;
@@ -19,24 +19,23 @@ impl RouteRestrictions {
         Self(snapshot.eips.iter().map(|(name, eip)| (name.clone(), eip.routes.restrictions(exists))).collect())
     }
 
-    /// `None` if each address is in an Eip that restricts nothing.
+    /// `None` if no address is hidden, and each is in an Eip that restricts nothing.
     ///
     /// An entry stays as long as its address is in the status, even if ironlb does not serve that address now. A tenant
     /// could otherwise erase the entry by editing annotations, and then undo the edit.
     pub(crate) fn condition(&self, service: &Service, verdict: &Verdict) -> Option<Condition> {
         let is_vip = |address: &IpAddr| verdict.vips.iter().any(|vip| vip.address == *address);
         let unserved = service.addresses().filter(|address| !is_vip(address) && !verdict.released.contains(address));
-        let vips = verdict.vips.iter().map(|vip| (vip.address, vip.eip.as_ref()));
+        let unserved = unserved.map(|address| (address, None, service.hides(address)));
+        let vips = verdict.vips.iter().map(|vip| (vip.address, vip.eip.as_ref(), vip.is_hidden));
 
         let mut entries = Vec::new();
-        for (address, eip) in vips.chain(unserved.map(|address| (address, None))).take(MAX_ADDRESSES) {
+        for (address, eip, is_hidden) in vips.chain(unserved).take(MAX_ADDRESSES) {
             let restrictions = match eip.and_then(|eip| self.0.get(eip)) {
                 Some(of_eip) => of_eip,
                 None => service.recorded_restrictions(address),
             };
-            if !restrictions.is_empty() {
-                entries.push(format!("{address} {restrictions}"));
-            }
+            entries.extend(restrictions_entry(address, is_hidden, restrictions));
         }
 
         let lacks_eip = verdict.vips.iter().any(|vip| vip.eip.is_none());

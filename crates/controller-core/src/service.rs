@@ -190,6 +190,7 @@ fn changed_condition<'a>(service: &Service, wanted: &'a ServiceProjection, kind:
 fn announcement_event(before: Option<&Condition>, now: &Condition) -> Option<EventType> {
     match now.status {
         ConditionStatus::True => Some(EventType::Normal),
+        ConditionStatus::False if now.reason == Reason::AddressHidden => Some(EventType::Normal),
         ConditionStatus::Unknown if now.reason != Reason::SpeakerNotReady => None,
         ConditionStatus::False | ConditionStatus::Unknown => needs_event(before, now).then_some(EventType::Warning),
     }

@@ -72,7 +72,7 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
         "ironlb_addresses_unannounced",
         &["eip", "service_namespace", "reason"],
         "Number of addresses that no node announces or that do not respond, by the reason in the `ironlb.io/Announced` \
-         condition. With `bgp.enabled`, an address is counted if either protocol fails.",
+         condition. With `bgp.enabled`, an address is counted if either protocol fails. Hidden addresses are not counted.",
         |all, series| count_addresses(all.unannounced_addresses(), series),
     ),
     Metric::gauge(

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use ironlb_ipam::{Verdict, Vip};
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    Condition, ConditionStatus, Eip, InterfaceName, IpFamily, NodeName, Reason, Record, ServiceId, Severity, ShortVec,
-    Snapshot, SpeakerReport, WithheldVip, is_same_lan,
+    AnnouncedServices, Condition, ConditionStatus, Eip, InterfaceName, IpFamily, NodeName, Reason, Record, ServiceId,
+    Severity, ShortVec, Snapshot, SpeakerReport, WithheldVip, is_same_lan,
 };
 
 use crate::causes::{Causes, Found};
@@ -89,12 +89,14 @@ impl VipFinding<'_> {
         match self.status {
             // After `kubectl replace`, only this reason keeps the nodes from taking the address of the other host.
             ConditionStatus::False if self.reason == Reason::AddressConflict => 0,
+            // The user wants this state, so it hides no problem of another address.
+            ConditionStatus::False if self.reason == Reason::AddressHidden => 4,
             ConditionStatus::False if self.reason != Reason::NotYetAnnounced => 1,
             ConditionStatus::False => 2,
             ConditionStatus::Unknown => 3,
             // If one of two addresses is external, the condition must record that.
-            ConditionStatus::True if self.reason == Reason::External => 4,
-            ConditionStatus::True => 5,
+            ConditionStatus::True if self.reason == Reason::External => 5,
+            ConditionStatus::True => 6,
         }
     }
 }
@@ -290,6 +292,10 @@ impl<'a> Announcers<'a> {
         }
 
         let eip = self.causes.eip(vip);
+        if vip.is_hidden {
+            return found(ConditionStatus::False, Reason::AddressHidden, why_hidden(eip));
+        }
+
         // After the Eip was deleted, only the reports show its protocols.
         let is_both = eip.map_or_else(|| self.is_answered(vip) && self.is_advertised(vip), Eip::in_both);
         if is_both {
@@ -558,6 +564,17 @@ fn on_node(node: &NodeName, is_alive: bool) -> VipFinding<'static> {
     } else {
         let message = format!("node {node} has this address itself, and is not Ready");
         found(ConditionStatus::False, Reason::NodeNotReady, message)
+    }
+}
+
+fn why_hidden(eip: Option<&Eip>) -> String {
+    const FIELD: &str = "spec.announcedServiceSelectors";
+    match eip {
+        Some(eip) if eip.announced_services == AnnouncedServices::Unreadable => {
+            format!("the address stays hidden until {FIELD} of Eip {} is corrected", eip.name)
+        }
+        Some(eip) => format!("the address is hidden until the labels of the Service match {FIELD} of Eip {}", eip.name),
+        None => "the address stays hidden until it is in an Eip again".to_owned(),
     }
 }
 

@@ -87,12 +87,13 @@ impl Overview {
     }
 
     /// Each unannounced address, once for each namespace and reason. A shared address can serve only some of its
-    /// Services, so the first one does not stand for the others.
+    /// Services, so the first one does not stand for the others. A hidden address is left out, because it is no problem.
     pub fn unannounced_addresses(&self) -> impl Iterator<Item = &AddressState> {
         let mut seen = BTreeSet::new();
         self.addresses.iter().filter(move |&state| {
             let (status, reason) = &state.announced;
-            *status == ConditionStatus::False && seen.insert((state.address, &state.service.namespace, reason))
+            let is_problem = *status == ConditionStatus::False && *reason != Reason::AddressHidden;
+            is_problem && seen.insert((state.address, &state.service.namespace, reason))
         })
     }
 

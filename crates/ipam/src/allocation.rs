@@ -422,7 +422,7 @@ impl<'a> Allocation<'a> {
 
         let shared_with = self.taken.others(address, service).next().map(|holder| holder.id.clone());
         let is_restored = need.remembered == Some(address);
-        Vip { address, eip: Some(self.precedence.name(eip)), is_new: true, is_restored, shared_with }
+        Vip { address, eip: Some(self.precedence.name(eip)), is_new: true, is_restored, is_hidden: false, shared_with }
     }
 }
 

@@ -167,7 +167,14 @@ impl Draft<'_> {
         }
 
         let eip = eip.map(|index| view.pools.eip(index).name.clone());
-        self.verdict.vips.push(Vip { address, eip, is_new: false, is_restored: false, shared_with: None });
+        self.verdict.vips.push(Vip {
+            address,
+            eip,
+            is_new: false,
+            is_restored: false,
+            is_hidden: false,
+            shared_with: None,
+        });
     }
 
     /// Decides which of its held addresses the Service releases, and which addresses it needs.

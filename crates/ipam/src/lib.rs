@@ -22,6 +22,7 @@
 //!    decides, then the name. A recreated Service prefers its former address to the lowest one ([`DeletedServices`]).
 //!    The search skips an address that has just left a node ([`FloatingAddresses`]).
 //! 7. A Service that does not get what it requests has a [`RefusalCause`], which says what to do.
+//! 8. Last, the addresses that no node may announce are marked ([`Vip::is_hidden`]). That changes no allocation.
 //!
 //! Invariants:
 //! - Two Services hold one address only if sharing allows it, or if they held it before ironlb was installed.
@@ -44,6 +45,7 @@ mod deleted;
 mod displaced;
 mod external_ips;
 mod floating;
+mod hidden;
 mod in_use;
 mod keep;
 mod overlay;

@@ -15,7 +15,7 @@ use crate::requested::wanted_families;
 use crate::reserved::Reserved;
 use crate::taken::Taken;
 use crate::verdict::{ServiceVerdict, Verdict, Vip};
-use crate::{displaced, external_ips, range_correction};
+use crate::{displaced, external_ips, hidden, range_correction};
 
 /// Which addresses each Service should hold, and why a Service does not get what it requests.
 ///
@@ -86,6 +86,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     external_ips::add_notes(&mut drafts.services, &drafts.with_external_ips, &pools);
     observer.on_end(&mut allocation);
     displaced::advise(allocation, &mut drafts.services, &drafts.with_displaced);
+    hidden::mark(&mut drafts.services, snapshot);
     Plan { services: drafts.services, corrections }
 }
 

@@ -26,6 +26,8 @@ pub struct Vip {
     pub is_new: bool,
     /// True if `is_new` and the Service held the address before its status was lost.
     pub is_restored: bool,
+    /// True if no node may announce the address, because none of its Services matches the selectors of its Eip.
+    pub is_hidden: bool,
     /// The first holder, if the Service shares the address.
     pub shared_with: Option<ServiceId>,
 }

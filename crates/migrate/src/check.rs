@@ -201,6 +201,9 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
 
 /// The result for a Service that has kept these addresses.
 fn check_announcement(states: &[&AddressState], snapshot: &Snapshot, explain: &str) -> (Severity, String) {
+    // MetalLB's selectors have hidden these addresses too.
+    let (hidden, states): (Vec<&AddressState>, Vec<_>) =
+        states.iter().copied().partition(|state| state.announced.1 == Reason::AddressHidden);
     if let Some(peer) = states.iter().find_map(|state| peer_without_session(state, snapshot)) {
         return (
             Severity::Error,
@@ -223,6 +226,7 @@ fn check_announcement(states: &[&AddressState], snapshot: &Snapshot, explain: &s
 
     match first_harmless {
         Some(reason) => (Severity::Warning, format!("same, no announcement seen: {reason}")),
+        None if !hidden.is_empty() => (Severity::Info, "same, hidden by announcedServiceSelectors".to_owned()),
         None => (Severity::Info, "same, announced".to_owned()),
     }
 }

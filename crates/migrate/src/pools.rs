@@ -23,6 +23,7 @@ pub(crate) struct Pool<'a> {
 pub(crate) struct Layer2<'a> {
     spec: Field<'a>,
     nodes: Vec<Selector>,
+    services: Vec<Selector>,
     /// `preferredNodeSelectors`, each with its weight.
     preferred: Vec<(u32, Selector)>,
     interfaces: Vec<String>,
@@ -33,6 +34,7 @@ pub(crate) struct Layer2<'a> {
 pub(crate) struct Bgp<'a> {
     spec: Field<'a>,
     nodes: Vec<Selector>,
+    services: Vec<Selector>,
     /// Empty means all peers, unlike in an Eip.
     peers: BTreeSet<String>,
     /// The prefix lengths for IPv4 and IPv6, if they are not those of one address.
@@ -126,17 +128,10 @@ pub(crate) fn advertised<'p, 'a>(spec: &Field<'a>, pools: &'p mut [Pool<'a>]) ->
     selected
 }
 
-/// The nodes of an advertisement, with at least one selector.
-fn read_nodes(spec: &Field<'_>) -> Vec<Selector> {
-    let services = spec.get("serviceSelectors");
-    if services.is_set() {
-        services.report_widening(
-            "ironlb announces all Services of an Eip, including those that these selectors do not \
-            match",
-        );
-    }
-    let nodes = selectors::read(&spec.get("nodeSelectors"));
-    if nodes.is_empty() { vec![Selector::default()] } else { nodes }
+/// The nodes or the Services of an advertisement, with at least one selector.
+fn read_selected(list: &Field<'_>) -> Vec<Selector> {
+    let selectors = selectors::read(list);
+    if selectors.is_empty() { vec![Selector::default()] } else { selectors }
 }
 
 impl<'a> Layer2<'a> {
@@ -146,7 +141,13 @@ impl<'a> Layer2<'a> {
             let weight = item.get("weight").required().number().unwrap_or_default();
             preferred.push((weight, selectors::read_one(&item.get("preference"))));
         }
-        Self { spec: spec.clone(), nodes: read_nodes(spec), preferred, interfaces: spec.get("interfaces").texts() }
+        Self {
+            spec: spec.clone(),
+            nodes: read_selected(&spec.get("nodeSelectors")),
+            services: read_selected(&spec.get("serviceSelectors")),
+            preferred,
+            interfaces: spec.get("interfaces").texts(),
+        }
     }
 }
 
@@ -157,7 +158,8 @@ impl<'a> Bgp<'a> {
         let communities = spec.get("communities").items();
         Self {
             spec: spec.clone(),
-            nodes: read_nodes(spec),
+            nodes: read_selected(&spec.get("nodeSelectors")),
+            services: read_selected(&spec.get("serviceSelectors")),
             peers: spec.get("peers").texts().into_iter().collect(),
             lengths: [length_v4, length_v6],
             local_pref: spec.get("localPref").number(),
@@ -208,7 +210,28 @@ pub(crate) fn eip(pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
     eip["protocol"] = if pool.layer2.is_empty() { "bgp" } else { "layer2" }.into();
     set_layer2(&mut eip, pool, around);
     set_bgp(&mut eip, pool, around);
+    eip["announcedServiceSelectors"] = announced_services(pool, around);
     eip
+}
+
+/// The union of the Services of all advertisements, or null for all Services. An Eip has only one list.
+fn announced_services(pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
+    let mut advertisements: Vec<_> = pool.layer2.iter().map(|one| (&one.spec, &one.services)).collect();
+    // Without a peer, BGP announces no Service, and Layer 2 alone serves the pool.
+    if around.has_peers || advertisements.is_empty() {
+        advertisements.extend(pool.bgp.iter().map(|one| (&one.spec, &one.services)));
+    }
+    let union: BTreeSet<&Selector> = advertisements.iter().flat_map(|(_, services)| *services).collect();
+    let union: Vec<Selector> = union.into_iter().cloned().collect();
+
+    for (spec, _) in advertisements.iter().filter(|(_, services)| !includes(services, &union)) {
+        spec.get("serviceSelectors").report_widening(&format!(
+            "Eip {} has a single list of announced Services, so this advertisement also applies to the Services of \
+             the pool's other advertisements: split the pool",
+            pool.name
+        ));
+    }
+    if union.contains(&Selector::default()) { Value::Null } else { unless_empty(union.iter().map(selectors::to_json)) }
 }
 
 /// Keeps MetalLB's order: pools with a priority, then other pools with `serviceAllocation`, then pools for all.
@@ -455,7 +478,7 @@ fn report_interfaces_of_other_nodes(pool: &Pool<'_>, names: &[String]) {
     }
 }
 
-/// True if the first selectors certainly select each node that the second ones select.
+/// True if the first selectors certainly select each object that the second ones select.
 fn includes(first: &[Selector], second: &[Selector]) -> bool {
     first.contains(&Selector::default()) || second.iter().all(|selector| first.contains(selector))
 }

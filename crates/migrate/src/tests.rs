@@ -154,8 +154,25 @@ fn advertisements_become_fields_of_the_eip() {
         (
             "Service selectors",
             &["L2Advertisement l {serviceSelectors: [{matchLabels: {a: x}}]}"],
-            "protocol: layer2",
-            &["spec.serviceSelectors"],
+            "protocol: layer2, announcedServiceSelectors: [{matchLabels: {a: x}}]",
+            &[],
+        ),
+        (
+            "different Service selectors",
+            &[
+                "L2Advertisement l {serviceSelectors: [{matchLabels: {a: x}}]}",
+                "BGPAdvertisement b {serviceSelectors: [{matchLabels: {b: x}}, {matchLabels: {a: x}}]}",
+                PEER,
+            ],
+            "protocol: layer2, bgp: {enabled: true}, \
+             announcedServiceSelectors: [{matchLabels: {a: x}}, {matchLabels: {b: x}}]",
+            &["l spec.serviceSelectors"],
+        ),
+        (
+            "an advertisement for all Services",
+            &["L2Advertisement l {}", "BGPAdvertisement b {serviceSelectors: [{matchLabels: {a: x}}]}", PEER],
+            "protocol: layer2, bgp: {enabled: true}",
+            &["b spec.serviceSelectors"],
         ),
         (
             "disjoint preferences",

@@ -70,6 +70,18 @@ pub enum ConflictDetection {
     Disabled,
 }
 
+/// `spec.announcedServiceSelectors`: the Services whose addresses are announced.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum AnnouncedServices {
+    /// The list is absent or empty.
+    #[default]
+    All,
+    /// The Services that match one of these selectors.
+    Matching(Vec<Selector>),
+    /// A selector is not valid. Each address stays announced or hidden as it is, and a new one is hidden.
+    Unreadable,
+}
+
 /// The Services for which addresses are reserved.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Reservee {
@@ -202,6 +214,8 @@ pub struct Eip {
     pub node_selector: Option<Selector>,
     /// `enforceSelectors`.
     pub enforce_selectors: bool,
+    /// `announcedServiceSelectors`. Speakers get no labels, so they ask [`Service::hides`] instead.
+    pub announced_services: AnnouncedServices,
     /// `sharing`.
     pub sharing: Sharing,
     /// `bgp`: attributes and aggregation of the routes.

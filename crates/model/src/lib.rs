@@ -55,7 +55,9 @@ pub use bgp::policy::{
 };
 pub use bgp::route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
 pub use bgp::{BgpConf, BgpPeer, ConfNodes, NodeSession, PeerNodes, SessionError};
-pub use eip::{Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing};
+pub use eip::{
+    AnnouncedServices, Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing,
+};
 pub use election::eligibility::{Choices, ExcludeLabel, Holders, NodeRank, Preference, Served};
 pub use election::node_set::{NodeIndex, NodeSet};
 pub use election::owner::{Candidacy, Carrier, Health, LinkQuality, LostHellos};
@@ -87,6 +89,7 @@ pub use service::record::{Allocated, Record};
 pub use service::reduced::{ReducedEndpoints, ReducedMap};
 pub use service::reducer::Reducer;
 pub use service::request::{Request, RequestDetails, RequestSource};
+pub use service::route_restrictions::restrictions_entry;
 pub use service::service_map::{EndpointsMap, Replaced, ServiceMap};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, PortName, Service, ShortVec, TrafficPolicy,

@@ -92,8 +92,8 @@ mod tests {
     #[test]
     fn names_never_change() {
         let known = "\
-            AddressConflict AddressFamilyNotEnabled AddressNotInEip AddressOnInterface AddressOutsideSubnet AddressReserved \
-            AddressTaken AddressUnreachable AffinityBehindEcmp ApiServerUnreachable Assigned AsymmetricRouting \
+            AddressConflict AddressFamilyNotEnabled AddressHidden AddressNotInEip AddressOnInterface AddressOutsideSubnet \
+            AddressReserved AddressTaken AddressUnreachable AffinityBehindEcmp ApiServerUnreachable Assigned AsymmetricRouting \
             BfdDisabled BfdDown Bgp BgpClientInNodeSubnet BgpEipInNodeSubnet BgpListenFailed BgpNotConfigured \
             BgpPasswordMissing BgpPeerDisabled BgpSessionDown BgpSessionFlapping ClockSkew ConflictingRequests \
             ConnectionNotVerified ControllerNotReady CopiedFromEip \

@@ -5,7 +5,7 @@ pub(crate) mod record;
 pub(crate) mod reduced;
 pub(crate) mod reducer;
 pub(crate) mod request;
-mod route_restrictions;
+pub(crate) mod route_restrictions;
 pub(crate) mod service_map;
 
 use std::cmp::Ordering;
@@ -231,7 +231,7 @@ pub struct Service {
     pub port_names: Box<[(Port, PortName)]>,
     /// `spec.selector`.
     pub selector: Labels,
-    /// The labels, for `serviceSelector`.
+    /// The labels, for the selectors of Eips.
     pub labels: Labels,
     /// Label `eip.openelb.kubesphere.io/v1alpha2`: the Eip of the address, for users. ironlb does not decide by it.
     pub eip_label: Option<EipName>,

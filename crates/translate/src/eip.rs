@@ -6,15 +6,15 @@ use std::net::IpAddr;
 use ironlb_api::names::{annotation, finalizer};
 use ironlb_api::{self as api, Protocol};
 use ironlb_model::{
-    AddressRange, Announcement, ConflictDetection, Eip, EipName, EipStatus, InterfaceChoice, IpFamily, Issue,
-    IssueReason, ObjectRef, Pool, Selector, ServiceId, Sharing,
+    AddressRange, AnnouncedServices, Announcement, ConflictDetection, Eip, EipName, EipStatus, InterfaceChoice,
+    IpFamily, Issue, IssueReason, ObjectRef, Pool, Selector, ServiceId, Sharing,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use crate::problems::Problems;
 use crate::quote::{bounded_name, quoted};
 use crate::service::parse_stored;
-use crate::{address, bgp, interface, metadata};
+use crate::{address, bgp, interface, metadata, selector};
 
 mod reservation;
 
@@ -35,6 +35,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         service_selector,
         node_selector,
         enforce_selectors,
+        announced_service_selectors,
         sharing,
         reservations,
         quota,
@@ -86,6 +87,11 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         service_selector: problems.read_selector("spec.serviceSelector", service_selector.as_ref()),
         node_selector: problems.read_selector("spec.nodeSelector", node_selector.as_ref()),
         enforce_selectors: enforce_selectors.unwrap_or(false),
+        announced_services: announced_services(
+            announced_service_selectors.as_deref().unwrap_or_default(),
+            is_announced,
+            &mut problems,
+        ),
         sharing: read_sharing(sharing.as_deref(), &mut problems),
         routes: bgp::routes(bgp.as_ref(), &mut problems),
         reservations,
@@ -171,6 +177,29 @@ fn preferred_nodes(given: &[LabelSelector], is_layer2: bool, problems: &mut Prob
         .enumerate()
         .filter_map(|(index, one)| problems.read_selector(&format!("{FIELD}[{index}]"), Some(one)))
         .collect()
+}
+
+/// An invalid selector must not match nothing, as other selectors do, because that would withdraw live addresses.
+fn announced_services(given: &[LabelSelector], is_announced: bool, problems: &mut Problems) -> AnnouncedServices {
+    const FIELD: &str = "spec.announcedServiceSelectors";
+    if given.is_empty() || !is_announced {
+        problems.report_no_effect(FIELD, !given.is_empty(), "this Eip only allocates addresses");
+        return AnnouncedServices::All;
+    }
+
+    let mut selectors = Vec::new();
+    for (index, one) in given.iter().enumerate() {
+        match selector::read(one) {
+            Ok(selector) => selectors.push(selector),
+            Err(problem) => {
+                let meanwhile = "each address stays announced or hidden as it is, and new addresses are hidden";
+                let message = format!("{problem}; until this is corrected, {meanwhile}");
+                problems.report_invalid(&format!("{FIELD}[{index}]"), message);
+                return AnnouncedServices::Unreadable;
+            }
+        }
+    }
+    AnnouncedServices::Matching(selectors)
 }
 
 /// A user who adds settings for BGP to a Layer 2 Eip may forget the switch.

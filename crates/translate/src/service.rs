@@ -93,9 +93,10 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     };
 
     // `kubectl replace` removes the record. The speakers would take the address from the other host before the
-    // controller could write the record again.
-    if read.record.is_empty() && is_withheld_for_conflict(&read) {
-        read.record.unannounced = read.addresses().collect();
+    // controller could write the record again. A hidden address may not have had its probe yet.
+    if read.record.is_empty() {
+        let is_withheld = is_withheld_for_conflict(&read);
+        read.record.unannounced = read.addresses().filter(|address| is_withheld || read.hides(*address)).collect();
     }
 
     report_unknown_annotation(meta, &mut problems);

@@ -503,6 +503,17 @@ fn problems_of_services_are_found() {
 }
 
 #[test]
+fn hidden_address_is_a_problem_only_inside_an_aggregate() {
+    let hides = |bgp: Value| {
+        let spec = json!({"announcedServiceSelectors": [{"matchLabels": {"announce": "yes"}}], "bgp": bgp});
+        let speaker = json!({"status": {"bgp": {"advertised": []}}});
+        json!({"Eip routed": {"spec": spec}, "Speaker n1": speaker, "Speaker n2": speaker})
+    };
+
+    assert_rows([(hides(json!({})), ""), (hides(json!({"aggregationLength": 30})), "Warning FieldIgnored")]);
+}
+
+#[test]
 fn a_part_that_cannot_be_read_is_neither_well_nor_a_problem() {
     type Clear = fn(&mut ClusterFacts);
     let rows: [(Part, Clear); 12] = [

@@ -3,6 +3,7 @@ mod conflict_retries;
 mod conflicts;
 mod corrected;
 mod eip_edits;
+mod hidden;
 mod lagging;
 mod node_addresses;
 mod restore;

@@ -68,7 +68,8 @@ fn check_nodes_of_pods(state: &ServiceState, snapshot: &Snapshot, found: &mut Fi
     let Some(announced) = &state.announced else { return };
     let Some(message) = pods_on_failed_nodes(snapshot, &state.service.id) else { return };
     // While the address is announced, only a connection can show whether the pods still work.
-    let severity = if announced.status == ConditionStatus::False { Severity::Error } else { Severity::Warning };
+    let is_down = announced.status == ConditionStatus::False && announced.reason != Reason::AddressHidden;
+    let severity = if is_down { Severity::Error } else { Severity::Warning };
     found.add_as(severity, Reason::PodsOnFailedNodes, ObjectRef::Service(state.service.id.clone()), message);
 }
 

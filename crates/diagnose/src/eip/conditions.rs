@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ironlb_ipam::{AddressConflict, AllocatablePools};
 use ironlb_model::{
-    Announcement, Condition, ConditionStatus, ConflictDetection, Eip, EipIndex, IpFamily, NodeName, Pool, Prefix,
-    Reason, ServiceId, Snapshot,
+    AnnouncedServices, Announcement, Condition, ConditionStatus, ConflictDetection, Eip, EipIndex, IpFamily, NodeName,
+    Pool, Prefix, Reason, ServiceId, Snapshot,
 };
 
 use super::capacity::{Capacity, Usage};
@@ -56,6 +56,7 @@ pub(super) fn conditions(
         (Reason::GatewayUnusable, unusable_gateway(snapshot, eip)),
         (Reason::FieldIgnored, empty_preference(snapshot, eip)),
         (Reason::FieldIgnored, wide_aggregates(eip)),
+        (Reason::FieldIgnored, hidden_in_aggregate(eip)),
         (Reason::FieldIgnored, advertisements_without_peer(snapshot, eip)),
         (Reason::FieldIgnored, ineffective_weights(&facts.unweighted)),
         (Reason::ServedAsLayer2, served_as_layer2(eip)),
@@ -169,6 +170,15 @@ fn wide_aggregates(eip: &Eip) -> Option<String> {
         }
     }
     (!wide.is_empty()).then(|| wide.join("; "))
+}
+
+fn hidden_in_aggregate(eip: &Eip) -> Option<String> {
+    let aggregates = eip.routes.advertisements.iter().any(|one| {
+        IpFamily::ALL.into_iter().any(|family| eip.span.size_of(family) > 0 && one.aggregation(family).is_some())
+    });
+    let message = "addresses that spec.announcedServiceSelectors hides stay reachable through an aggregate: remove \
+                   aggregationLength and aggregationLengthV6, or put the hidden Services into another Eip";
+    (eip.in_bgp() && aggregates && eip.announced_services != AnnouncedServices::All).then(|| message.to_owned())
 }
 
 /// The condition `Ready` only shows whether any advertisement has a peer.

@@ -40,9 +40,9 @@ pub(crate) fn nodes(
     service: &Service,
     announcers: &Announcers<'_>,
 ) -> Vec<(NodeName, Obstacle)> {
-    // No speaker should announce the vip: it is not written yet, OpenELB still runs, or a node has the address on
-    // purpose.
-    if vip.is_new || !snapshot.openelb.is_empty() || announcers.causes.node_with(vip).is_some() {
+    // No speaker should announce the vip: it is not written yet or hidden, OpenELB still runs, or a node has the
+    // address on purpose.
+    if vip.is_new || vip.is_hidden || !snapshot.openelb.is_empty() || announcers.causes.node_with(vip).is_some() {
         return Vec::new();
     }
     let Some(eip) = announcers.causes.eip(vip) else { return Vec::new() };

@@ -165,8 +165,9 @@ fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
 #[test]
 fn only_a_loss_that_widens_exposure_fails_the_check_until_it_is_accepted() {
     let table: &[(&[&str], Option<&str>)] = &[
-        (&["BGP serviceSelectors: [matchLabels: {a: x}]"], Some("all Services")),
-        (&["L2 serviceSelectors: [matchLabels: {a: x}]"], Some("all Services")),
+        (&["BGP serviceSelectors: [matchLabels: {a: x}]", "L2 serviceSelectors: [matchLabels: {a: x}]"], None),
+        (&["BGP serviceSelectors: [matchLabels: {a: x}]", "L2 "], Some("single list of announced Services")),
+        (&["L2 serviceSelectors: [matchLabels: {a: x}]", "BGP "], Some("single list of announced Services")),
         (&["L2 interfaces: [e0, e1]"], None),
         (&["L2 interfaces: [e0]", "L2 interfaces: [e1], SOME"], Some("also answer on e1")),
         (&["L2 interfaces: [e0]", "L2 SOME"], Some("any interface")),
@@ -264,6 +265,17 @@ fn after_the_migration_each_address_must_be_the_same_and_announced() {
     let snapshot =
         with_speaker(snapshot(&[POOL, "L2Advertisement l {}"], &joined, &joined), json!({"layer2": answers}));
     assert_rows("a new Service joins", &after(&record, &snapshot), &["SHARING CHANGED: a/new joins"]);
+}
+
+#[test]
+fn after_the_migration_a_hidden_address_needs_no_announcement() {
+    let objects = [POOL, PEER, "BGPAdvertisement b {serviceSelectors: [matchLabels: {a: x}]}"];
+    let snapshot = with_speaker(snapshot(&objects, &[], &["a/x 1 192.0.2.7 -"]), json!({}));
+
+    let rows = after(&Record::parse("a/x 192.0.2.7").unwrap(), &snapshot);
+
+    assert_rows("hidden", &rows, &["same, hidden"]);
+    assert_eq!(rows[0].severity, Severity::Info);
 }
 
 #[test]

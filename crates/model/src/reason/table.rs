@@ -345,8 +345,8 @@ reasons! {
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, \
              so that ironlb can detect when it changes.",
             "";
-        CopiedFromEip: Info, "The condition `ironlb.io/RouteRestrictions` records the peers and communities of the Eip, \
-             so that they still apply if the Eip is deleted.",
+        CopiedFromEip: Info, "The condition `ironlb.io/RouteRestrictions` records whether an address is hidden, and the \
+             peers and communities of the Eip, so that they still apply if the Eip is deleted.",
             "",
             "eip.md#move-addresses-to-another-eip";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select \
@@ -437,6 +437,10 @@ reasons! {
         External: Info, "The Eip only allocates the address. Other software or a static route makes it reachable.",
             "",
             "eip.md#allocate-without-announcing";
+        AddressHidden: Info, "The Service has its address, but does not match `spec.announcedServiceSelectors` of the \
+             Eip, so no node announces the address.",
+            "",
+            "eip.md#announce-only-services-with-a-label";
         PodsOnFailedNodes: Error, "All pods of the Service are on nodes that seem to be down, so a failover of its \
              address cannot help. `kubectl get pods` may still show them as running.",
             "Check these nodes. Kubernetes replaces a pod five minutes after its node became NotReady, and never by \

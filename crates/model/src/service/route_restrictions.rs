@@ -1,11 +1,12 @@
-//! The condition `ironlb.io/RouteRestrictions`, which keeps a route private after its Eip was deleted.
+//! The condition `ironlb.io/RouteRestrictions`, which marks hidden addresses, and keeps a route private after its Eip
+//! was deleted.
 //!
-//! The controller copies the restrictions of the Eip to the Service, and a speaker that has never seen the Eip reads
-//! them. They are in a condition, because tenants and GitOps tools change annotations. The message has one entry for
+//! The controller copies the restrictions of the Eip to the Service. Each speaker reads the mark, and one that has
+//! never seen the Eip reads the rest. They are in a condition, because tenants and GitOps tools change annotations. The message has one entry for
 //! each address, and later versions must be able to read it:
 //!
 //! ```text
-//! 192.0.2.7 peers=inside,lab communities=65535:65281; 2001:db8::7 largeCommunities=64496:1:2
+//! 192.0.2.7 peers=inside,lab communities=65535:65281; 2001:db8::7 hidden=true largeCommunities=64496:1:2
 //! ```
 
 use std::collections::BTreeSet;
@@ -17,6 +18,21 @@ use crate::{Advertisement, RouteSettings, Service};
 /// The most bytes of one list. Chosen: about 60 peers fit, each speaker keeps the message of each Service, and the
 /// communities fit into one UPDATE.
 const MAX_LIST: usize = 1024;
+
+/// The first field in the entry of an address that no node may announce.
+const HIDDEN: &str = "hidden=true";
+
+/// The entry of an address in the message. `restrictions` is from [`RouteSettings::restrictions`]. `None` if nothing
+/// is restricted.
+#[must_use]
+pub fn restrictions_entry(address: IpAddr, is_hidden: bool, restrictions: &str) -> Option<String> {
+    match (is_hidden, restrictions) {
+        (false, "") => None,
+        (false, _) => Some(format!("{address} {restrictions}")),
+        (true, "") => Some(format!("{address} {HIDDEN}")),
+        (true, _) => Some(format!("{address} {HIDDEN} {restrictions}")),
+    }
+}
 
 impl RouteSettings {
     /// An entry without its address: the peers that any advertisement allows, and the communities that all have.
@@ -49,9 +65,20 @@ impl RouteSettings {
 }
 
 impl Service {
-    /// The entry of this address in the condition, in the form of [`RouteSettings::restrictions`].
+    /// True if the controller has marked this address as hidden. A shared address is hidden if all its Services have
+    /// the mark.
+    #[must_use]
+    pub fn hides(&self, address: IpAddr) -> bool {
+        self.recorded_fields(address).starts_with(HIDDEN)
+    }
+
+    /// The restrictions of this address in the condition, in the form of [`RouteSettings::restrictions`].
     #[must_use]
     pub fn recorded_restrictions(&self, address: IpAddr) -> &str {
+        self.recorded_fields(address).trim_start_matches(HIDDEN).trim_start()
+    }
+
+    fn recorded_fields(&self, address: IpAddr) -> &str {
         let message = self.condition(ROUTE_RESTRICTIONS).map_or("", |condition| &condition.message);
         let mut entries = message.split("; ").filter_map(|entry| entry.split_once(' '));
         entries.find(|(own, _)| own.parse() == Ok(address)).map_or("", |(_, fields)| fields)

@@ -53,6 +53,7 @@ fn an_eip_of_openelb_is_read() {
             service_selector: None,
             node_selector: None,
             enforce_selectors: false,
+            announced_services: AnnouncedServices::All,
             sharing: Sharing::Namespace,
             routes: RouteSettings::default(),
             reservations: Vec::new(),
@@ -174,6 +175,27 @@ fn an_invalid_field_is_reported_and_gives_no_address_away() {
     assert_eq!(bad.node_selector, Some(Selector::never()));
     assert_eq!(bad.service_selector, Some(Selector::never()));
     assert_eq!(issues.len(), 3, "{issues:?}");
+}
+
+#[test]
+fn announced_services_are_read() {
+    let public = json!({"matchLabels": {"is": "public"}});
+    let invalid = json!({"matchExpressions": [{"key": "is", "operator": "In"}]});
+    let matching = AnnouncedServices::Matching(vec![Selector::labels([("is".into(), "public".into())].into())]);
+    for (selectors, has_bgp, wanted, issue) in [
+        (json!([]), true, AnnouncedServices::All, None),
+        (json!([public]), true, matching, None),
+        (json!([public, invalid]), true, AnnouncedServices::Unreadable, Some("[1]: operator In")),
+        (json!([public]), false, AnnouncedServices::All, Some(": this setting has no effect")),
+    ] {
+        let spec = json!({"address": "192.0.2.1", "bgp": {"enabled": has_bgp}, "announcedServiceSelectors": selectors});
+
+        let (read, issues) = read(spec.clone());
+
+        assert_eq!(read.announced_services, wanted, "{spec}");
+        assert_eq!(issues.len(), issue.iter().len(), "{spec}: {issues:?}");
+        assert!(issues.iter().zip(issue).all(|(found, part)| found.contains(part)), "{spec}: {issues:?}");
+    }
 }
 
 #[test]

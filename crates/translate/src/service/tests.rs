@@ -305,6 +305,19 @@ fn a_family_is_unrestricted_only_if_kube_proxy_admits_all_its_clients() {
 }
 
 #[test]
+fn hidden_address_is_unannounced_without_a_record() {
+    let mark = json!({
+        "type": condition::ROUTE_RESTRICTIONS, "status": "True", "reason": "CopiedFromEip",
+        "message": "192.0.2.7 peers=a; 2001:db8::7 hidden=true", "lastTransitionTime": "2026-01-02T03:04:05Z",
+    });
+    let ingress = json!([{"ip": "192.0.2.7"}, {"ip": "2001:db8::7"}]);
+
+    let (service, _) = read(json!({"status": {"loadBalancer": {"ingress": ingress}, "conditions": [mark]}}));
+
+    assert_eq!(service.record.unannounced, addresses(&["2001:db8::7"]));
+}
+
+#[test]
 fn address_that_was_withheld_for_a_conflict_is_unannounced_without_a_record() {
     let recorded = r#"{"addresses":[{"ip":"192.0.2.7"}]}"#;
     for (what, record, status, reason, unannounced) in [

@@ -30,6 +30,7 @@ fn table() -> Value {
         "sharing": [["Cluster", "Namespace", "Never"], ["cluster", ""]],
         "nodeSelector": selectors,
         "serviceSelector": selectors,
+        "announcedServiceSelectors[]": selectors,
         "layer2.preferredNodeSelectors[]": selectors,
         "reservations[]": [
             [{"address": "198.51.100.1", "namespace": "a", "name": "b"}, {"address": "198.51.100.1", "serviceSelector": {}}],

@@ -45,7 +45,11 @@ fn metallb_with_controller(uri: &http::Uri) -> Option<Value> {
 fn metallb_that_selects_services(uri: &http::Uri) -> Option<Value> {
     let mut list = metallb(uri)?;
     if uri.path().ends_with("l2advertisements") {
-        list[0]["spec"]["serviceSelectors"] = json!([{"matchLabels": {"is": "public"}}]);
+        // The first advertisement has no selector, so the Eip cannot have one.
+        let mut second = list[0].clone();
+        second["metadata"]["name"] = json!("public");
+        second["spec"]["serviceSelectors"] = json!([{"matchLabels": {"is": "public"}}]);
+        list.as_array_mut()?.push(second);
     }
     Some(list)
 }

@@ -19,7 +19,7 @@ use crate::{manifests, owner, web};
 /// FRR and BIRD are external peers.
 pub const SCENARIO: Scenario = Scenario {
     name: "layer2-and-bgp",
-    shows: "one node answers for an address and all nodes advertise it; clients of one protocol lose nothing while the other one goes, fails and comes back; the condition Announced tells of both; an address that another host uses gets no route",
+    shows: "one node answers for an address and all nodes advertise it; clients of one protocol lose nothing while the other one goes, fails and comes back; the condition Announced tells of both; a label hides the address and announces it again; an address that another host uses gets no route",
     // The Eip of the example begins here.
     first_address: 81,
     run: |ns| Box::pin(run(ns)),
@@ -39,6 +39,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     has_both(ns, vip, &ALL).await?;
     without_bgp(ns, vip).await.context("without BGP")?;
     without_layer2(ns, vip).await.context("without Layer 2")?;
+    hidden(ns, vip).await.context("with a selector for announced Services")?;
 
     let (host, used) = (ns.cluster().site.netns(ASKER), format!("{}/32", ns.vip(1)));
     host.exec(&["ip", "address", "add", &used, "dev", NIC]).await?;
@@ -88,6 +89,17 @@ async fn without_layer2(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     owner::no_answer(ns.cluster(), vip).await?;
     patch(ns, json!({"protocol": "layer2", "bgp": {"enabled": true}})).await?;
     has_both(ns, vip, &ALL).await
+}
+
+async fn hidden(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
+    patch(ns, json!({"announcedServiceSelectors": [{"matchLabels": {"announce": "yes"}}]})).await?;
+    shows(ns, "False", "AddressHidden", &[EIP]).await?;
+    fabric::wait_for_next_hops(ns, vip, &[]).await?;
+    owner::no_answer(ns.cluster(), vip).await?;
+
+    ns.kubectl(&["label", "service", SERVICE, "announce=yes"]).await?;
+    has_both(ns, vip, &ALL).await?;
+    patch(ns, json!({"announcedServiceSelectors": null})).await
 }
 
 /// A route would take the traffic of the other host.
