@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use crate::connection_path::ConnectionPath;
 use crate::transport;
 
-/// Bytes of UPDATEs that are collected for one system call. Chosen: the length of the longest message.
+/// Bytes of UPDATEs that are collected for one system call. Chosen: 16 messages of the maximum length.
 const BATCH: usize = 64 * 1024;
 
 /// Bytes that are read before other inputs are handled. So a peer that sends without pause delays nothing else.
