@@ -17,8 +17,9 @@ sites come first, so they get different shards.
 
 This script always selects programs from the whole workspace, because cargo builds dependencies again for each other set of packages.
 
-This script prints the output of a program when it ends. The last lines have the ten slowest scenarios, the messages of failed tests
-again, and the total numbers of tests.
+This script prints one line for a program that passes, and the whole output of one that fails. Passing tests print errors that they cause on
+purpose, which would look like failures. The last lines have the ten slowest scenarios, the messages of failed tests again, and the total
+numbers of tests.
 An ignored test is a failure. So is a program that is not built, hangs (time-limit.sh) or prints no result, and a run without any test.
 """
 
@@ -199,6 +200,12 @@ def build(programs):
     return executables
 
 
+def totals(outputs):
+    """The numbers of passed, failed and ignored tests in the outputs of programs."""
+    results = [map(int, counts) for text in outputs for counts in COUNTS.findall(text)]
+    return [sum(column) for column in zip((0, 0, 0), *results)]
+
+
 def shard(text):
     number, total = map(int, text.split("/"))
     if not 1 <= number <= total:
@@ -239,12 +246,13 @@ def main():
             runs[others.submit(run_doc_tests)] = "doc tests"
         for future in as_completed(runs):
             text, code, seconds = future.result()
-            print(f"\n     Running {runs[future]}\n{text.rstrip()}\n     {runs[future]}: {seconds:.1f} s", flush=True)
             output.append(text)
-            if code == TIMED_OUT:
-                failed.append(f"{runs[future]} (timed out)")
-            elif code or not COUNTS.search(text):
-                failed.append(runs[future])
+            passed, _, ignored = totals([text])
+            if code or ignored or not COUNTS.search(text):
+                failed.append(f"{runs[future]} (timed out)" if code == TIMED_OUT else runs[future])
+                print(f"\n     Running {runs[future]}\n{text.rstrip()}\n     {runs[future]}: FAILED after {seconds:.1f} s\n", flush=True)
+            else:
+                print(f"     {runs[future]}: {passed} passed in {seconds:.1f} s", flush=True)
             scenarios += [(float(took), name, runs[future]) for name, took in SCENARIO.findall(text)]
     if scenarios:
         print("\nThe slowest scenarios:")
@@ -253,9 +261,8 @@ def main():
         print()
     for name, message in (found for text in output for found in MESSAGE.findall(text)):
         print(f"{name}: {message[:1000]}")
-    results = [tuple(map(int, counts)) for text in output for counts in COUNTS.findall(text)]
-    passed, broken, ignored = (sum(column) for column in zip(*results)) if results else (0, 0, 0)
-    print(f"{passed} passed, {broken} failed, {ignored} ignored in {len(results)} runs; failed: {', '.join(failed) or 'none'}")
+    passed, broken, ignored = totals(output)
+    print(f"{passed} passed, {broken} failed, {ignored} ignored in {len(output)} runs; failed: {', '.join(failed) or 'none'}")
     if is_unprivileged:
         print_privileged(arguments.unprivileged, skipped)
     if arguments.without_kubernetes:
