@@ -17,11 +17,16 @@ use axum::routing::get;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use tokio::net::{TcpListener, TcpSocket, UnixListener};
+use rustls::ServerConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener};
+use tokio::sync::watch;
+use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
-use crate::{Liveness, Metrics, Readiness};
+use crate::tls::TlsReader;
+use crate::{Liveness, Metrics, Readiness, TlsFiles};
 
 /// Time limit for open answers after shutdown has begun. Chosen: a scrape of 10,000 series takes about 10 ms.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,7 +65,12 @@ pub enum BindError {
 #[derive(Debug)]
 pub struct AdminServer {
     listener: Listener,
+    /// If set, a TCP port uses HTTPS.
+    tls: Option<CurrentTls>,
 }
+
+/// The configuration for the next handshake.
+type CurrentTls = watch::Receiver<Arc<ServerConfig>>;
 
 #[derive(Debug)]
 enum Listener {
@@ -72,7 +82,7 @@ impl AdminServer {
     /// Must be called inside a tokio runtime.
     pub async fn bind_tcp(address: SocketAddr) -> Result<Self, BindError> {
         let listener = listen(address).await.map_err(|source| BindError::Tcp { address, source })?;
-        Ok(Self { listener: Listener::Tcp(listener) })
+        Ok(Self { listener: Listener::Tcp(listener), tls: None })
     }
 
     /// Replaces the socket file of a process that was killed. Must be called inside a tokio runtime.
@@ -91,7 +101,7 @@ impl AdminServer {
         }
 
         let listener = UnixListener::bind(path).map_err(failed)?;
-        Ok(Self { listener: Listener::Unix(listener, SocketFile(path.to_owned())) })
+        Ok(Self { listener: Listener::Unix(listener, SocketFile(path.to_owned())), tls: None })
     }
 
     /// The bound address. `None` for a unix socket.
@@ -106,7 +116,7 @@ impl AdminServer {
     /// Serves until `shutdown` is cancelled. Open answers then have 2 s to finish.
     pub async fn serve(self, router: Router, shutdown: CancellationToken) {
         match self.listener {
-            Listener::Tcp(listener) => serve_tcp(listener, router, shutdown).await,
+            Listener::Tcp(listener) => serve_tcp(listener, self.tls, router, shutdown).await,
             Listener::Unix(listener, file) => {
                 serve_unix(listener, router, shutdown).await;
                 drop(file);
@@ -143,11 +153,9 @@ fn is_socket(path: &Path) -> bool {
 
 /// Serves a port to which every host may connect. Each connection gets one answer.
 ///
-/// All connections run in the caller's task. So they use at most one thread of the runtime, and the probes have
-/// another.
-async fn serve_tcp(mut listener: TcpListener, router: Router, shutdown: CancellationToken) {
-    let mut http = http1::Builder::new();
-    http.keep_alive(false).max_buf_size(MAX_HEAD);
+/// All connections run in the caller's task, with their TLS handshakes. So they use at most one thread of the runtime,
+/// and the probes and BGP sessions have another.
+async fn serve_tcp(mut listener: TcpListener, tls: Option<CurrentTls>, router: Router, shutdown: CancellationToken) {
     let mut open = VecDeque::new();
     loop {
         let (stream, _) = tokio::select! {
@@ -162,7 +170,8 @@ async fn serve_tcp(mut listener: TcpListener, router: Router, shutdown: Cancella
         if open.len() == MAX_CONNECTIONS {
             open.pop_front();
         }
-        let connection = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router.clone()));
+        let config = tls.as_ref().map(|current| Arc::clone(&current.borrow()));
+        let connection = serve_connection(stream, config, router.clone());
         open.push_back(Box::pin(tokio::time::timeout(CONNECTION_TIME, connection)));
         // The runtime now looks for the request, before further connections can replace this one.
         tokio::task::yield_now().await;
@@ -172,8 +181,23 @@ async fn serve_tcp(mut listener: TcpListener, router: Router, shutdown: Cancella
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, drive_connections(&mut open)).await;
 }
 
-/// Runs the connections until none is left, and removes each one that ends. Its error concerns only the client.
-/// Cancel-safe.
+async fn serve_connection(stream: TcpStream, tls: Option<Arc<ServerConfig>>, router: Router) {
+    let Some(config) = tls else { return answer(stream, router).await };
+    match TlsAcceptor::from(config).accept(stream).await {
+        Ok(stream) => answer(stream, router).await,
+        // Not a warning, because every host can cause it.
+        Err(error) => debug!(%error, "TLS handshake for metrics failed; closing the connection"),
+    }
+}
+
+/// Answers one request. An error concerns only the client.
+async fn answer(stream: impl AsyncRead + AsyncWrite + Unpin, router: Router) {
+    let mut http = http1::Builder::new();
+    http.keep_alive(false).max_buf_size(MAX_HEAD);
+    let _ = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)).await;
+}
+
+/// Runs the connections until none is left, and removes each one that ends. Cancel-safe.
 async fn drive_connections<F: Future + Unpin>(open: &mut VecDeque<F>) {
     poll_fn(|context| {
         open.retain_mut(|connection| std::pin::Pin::new(connection).poll(context).is_pending());
@@ -207,10 +231,41 @@ impl Drop for SocketFile {
 /// During an upgrade, two speakers run on one node, so a port in use is no error. `retry` is [`RETRY`] in production.
 /// The same cause is logged only once.
 pub async fn serve_when_free(address: SocketAddr, retry: Duration, router: Router, shutdown: CancellationToken) {
+    let Some(server) = shutdown.run_until_cancelled(bind_when_free(address, retry)).await else { return };
+    server.serve(router, shutdown).await;
+}
+
+/// Like [`serve_when_free`], but with HTTPS.
+///
+/// The port stays closed until each of the `files` has been valid, because their issuer may need a load balancer first.
+/// New connections use renewed files within a minute.
+pub async fn serve_https(
+    address: SocketAddr,
+    files: TlsFiles,
+    retry: Duration,
+    router: Router,
+    shutdown: CancellationToken,
+) {
+    let mut reader = TlsReader::new(files, retry);
+    let Some(first) = shutdown.run_until_cancelled(reader.first_config()).await else { return };
+    let Some(mut server) = shutdown.run_until_cancelled(bind_when_free(address, retry)).await else { return };
+
+    let (renewals, current) = watch::channel(first);
+    server.tls = Some(current);
+    tokio::select! {
+        () = server.serve(router, shutdown) => {}
+        never = reader.follow(renewals) => match never {},
+    }
+}
+
+async fn bind_when_free(address: SocketAddr, retry: Duration) -> AdminServer {
     let mut logged = None;
-    let server = loop {
+    loop {
         match AdminServer::bind_tcp(address).await {
-            Ok(server) => break server,
+            Ok(server) => {
+                info!(address = %server.local_addr().unwrap_or(address), "serving metrics");
+                return server;
+            }
             Err(error) => {
                 let text = with_causes(&error);
                 if logged.as_ref() != Some(&text) {
@@ -223,14 +278,8 @@ pub async fn serve_when_free(address: SocketAddr, retry: Duration, router: Route
                 }
             }
         }
-        tokio::select! {
-            () = shutdown.cancelled() => return,
-            () = tokio::time::sleep(retry) => {}
-        }
-    };
-
-    info!(address = %server.local_addr().unwrap_or(address), "serving metrics");
-    server.serve(router, shutdown).await;
+        tokio::time::sleep(retry).await;
+    }
 }
 
 fn with_causes(error: &dyn std::error::Error) -> String {

@@ -8,8 +8,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    AdminServer, BindError, Liveness, Log, LogError, LogFormat, Metrics, RETRY, Readiness, admin_router,
-    serve_when_free, start_logging,
+    AdminServer, BindError, Liveness, Log, LogError, LogFormat, Metrics, RETRY, Readiness, TlsFiles, admin_router,
+    serve_https, serve_when_free, start_logging,
 };
 
 /// The flags for logs, metrics and probes that the controller and the speaker share.
@@ -20,6 +20,14 @@ pub struct TelemetryArgs {
     // avoids.
     #[arg(long, default_value = ":7487", value_name = "ADDRESS")]
     pub metrics_address: OptionalAddress,
+
+    /// Directory with tls.crt and tls.key. If set, metrics are served only over HTTPS. A renewal needs no restart.
+    #[arg(long, value_name = "PATH")]
+    pub metrics_cert_dir: Option<PathBuf>,
+
+    /// File with CA certificates. If set, clients of the metrics address need a certificate from one of these CAs.
+    #[arg(long, requires = "metrics_cert_dir", value_name = "PATH")]
+    pub metrics_client_ca_file: Option<PathBuf>,
 
     /// Whether /metrics includes per-address series.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
@@ -45,7 +53,18 @@ pub struct TelemetryArgs {
 impl TelemetryArgs {
     /// Must be called once for each process.
     pub fn start_logging(&self) -> Result<Log, LogError> {
-        start_logging(self.log_format, &self.log_level)
+        start_logging(self.log_format, &self.log_filter())
+    }
+
+    /// rustls warns about invalid handshakes, so with HTTPS every host could flood the log. A user's filter for rustls
+    /// overrides this one.
+    fn log_filter(&self) -> String {
+        let quiet = if self.metrics_cert_dir.is_some() { "rustls=error," } else { "" };
+        format!("{quiet}{}", self.log_level)
+    }
+
+    fn tls_files(&self) -> Option<TlsFiles> {
+        Some(TlsFiles { cert_dir: self.metrics_cert_dir.clone()?, client_ca_file: self.metrics_client_ca_file.clone() })
     }
 
     /// Starts the admin server on the unix socket and on the TCP address. Its tasks end with `shutdown`. One more task
@@ -80,8 +99,12 @@ impl TelemetryArgs {
 
         if let Some(address) = self.metrics_address.0 {
             let until = shutdown.clone();
+            let tls = self.tls_files();
             tasks.spawn(async move {
-                serve_when_free(address, RETRY, router, until).await;
+                match tls {
+                    Some(files) => serve_https(address, files, RETRY, router, until).await,
+                    None => serve_when_free(address, RETRY, router, until).await,
+                }
                 "metrics port"
             });
         }
@@ -110,7 +133,32 @@ impl std::str::FromStr for OptionalAddress {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+    use clap::error::ErrorKind;
+
     use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Command {
+        #[command(flatten)]
+        telemetry: TelemetryArgs,
+    }
+
+    #[test]
+    fn client_ca_without_a_certificate_is_refused() {
+        let error = Command::try_parse_from(["ironlb", "--metrics-client-ca-file=ca.crt"]).unwrap_err();
+
+        assert_eq!(error.kind(), ErrorKind::MissingRequiredArgument);
+    }
+
+    #[test]
+    fn warnings_of_rustls_are_hidden_only_with_https() {
+        let http = Command::parse_from(["ironlb"]);
+        let https = Command::parse_from(["ironlb", "--metrics-cert-dir=tls"]);
+
+        assert_eq!(http.telemetry.log_filter(), "info");
+        assert_eq!(https.telemetry.log_filter(), "rustls=error,info");
+    }
 
     #[test]
     fn an_address_may_be_empty_or_lack_its_host() {

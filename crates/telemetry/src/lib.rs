@@ -6,7 +6,8 @@
 //! - [`Readiness`] says whether the process is ready. It is ready while its [`Gate`] is open;
 //! - [`Liveness`] pings the loops of the process. The process is live while each loop answers its [`Pings`];
 //! - [`AdminServer`] serves `/healthz`, `/readyz` and `/metrics` over HTTP on a unix socket or a TCP port;
-//! - [`probe()`] sends a request to that socket, for `ironlb probe live` and `ironlb probe ready`.
+//! - [`serve_https`] serves them over HTTPS instead, with the certificate in [`TlsFiles`];
+//! - [`probe()`] sends a request to the unix socket, for `ironlb probe live` and `ironlb probe ready`.
 //!
 //! A log field has the same name in every crate: `vip`, `node`, `iface`, `mac`, `address`, `object`, `reason`, `error`.
 //! `peer` is the name of a BgpPeer, also in lines about BFD, and [`LogLimit`] counts by it. Do not name a field
@@ -21,6 +22,7 @@
 //! Invariants:
 //! - the gate is closed until its owner opens it, and closed again when its owner ends;
 //! - the TCP port holds a limited number of connections, each for a limited time;
+//! - a port for HTTPS never answers over HTTP, and never skips the check of clients if it has a CA file;
 //! - nothing here ends the process.
 //!
 //! Start reading at [`AdminServer`].
@@ -34,8 +36,9 @@ mod metrics;
 mod probe;
 mod process;
 mod readiness;
+mod tls;
 
-pub use admin::{AdminServer, BindError, MAX_CONNECTIONS, RETRY, admin_router, serve_when_free};
+pub use admin::{AdminServer, BindError, MAX_CONNECTIONS, RETRY, admin_router, serve_https, serve_when_free};
 pub use args::{OptionalAddress, TelemetryArgs};
 pub use liveness::{Liveness, Pings};
 pub use log::{LOG_METRICS, Log, LogError, LogFormat, start_logging};
@@ -44,3 +47,4 @@ pub use metrics::{Description, Metric, Metrics, Series, describe};
 pub use probe::{ADMIN_SOCKET, Endpoint, ProbeError, probe};
 pub use process::{PROCESS_METRICS, Process};
 pub use readiness::{Gate, Readiness};
+pub use tls::TlsFiles;
