@@ -92,6 +92,30 @@ refuses() {
 }
 refuses passwordSecretRef render --set bgpPeers.router.spec.conf.authPassword=secret
 
+# renders COUNT TEXT VALUES: with these values, the chart must have this number of lines with the text.
+renders() {
+    [[ $(render --set "$3" | grep -cF -- "$2") == "$1" ]] || { echo "with $3, the chart does not have $1 lines with $2" >&2 && exit 1; }
+}
+http=monitoring.scrapeAnnotations=true,monitoring.serviceMonitor.enabled=true
+https=$http,monitoring.tls.secretName=server,monitoring.serviceMonitor.endpoint.tlsConfig.serverName=ironlb
+mutual=$https,monitoring.tls.clientCaSecretName=clients
+refuses 'set monitoring.tls.secretName' render --set monitoring.tls.clientCaSecretName=clients
+refuses 'set monitoring.serviceMonitor.endpoint.tlsConfig' render --set "$http,monitoring.tls.secretName=server"
+renders 0 metrics-tls "$http"
+renders 0 scheme "$http"
+renders 2 --metrics-cert-dir "$https"
+renders 2 'prometheus.io/scheme: https' "$https"
+renders 1 '"scheme":"https"' "$https"
+renders 0 insecureSkipVerify "$https"
+renders 0 client-ca "$https"
+renders 2 --metrics-client-ca-file "$mutual"
+renders 2 'items: [{key: ca.crt, path: client-ca.crt}]' "$mutual"
+renders 4 'optional: true' "$mutual"
+# Pods without metrics do not get the key.
+renders 1 tls.key "$https,speaker.metricsAddress="
+# With --reuse-values, a release of an older chart lacks these values.
+diff <(render --set "$http") <(render --set "$http,monitoring.tls=null")
+
 dist=$(mktemp -d)
 trap 'rm -rf "$dist"' EXIT
 manifests() { KUBERNETES=$1 PATH=$(dirname "$helm"):$PATH scripts/manifests.sh "$dist" ironlb:1 "${@:2}" >/dev/null; }
@@ -132,7 +156,7 @@ for wrong in controler.replicas=1 'speaker.passwordSecrets={A/b}' serviceSelecti
     loadBalancerClass=Not/a/class controller.metricsAddress=7487 logFormat=xml image.digest=0123 eips.pool.address=192.0.2.1 \
     eips.Pool.spec.address=192.0.2.1 bgpConf.labels.a=b speaker.helloInterval={100,49ms,501ms} speaker.bootDelay={10,601s,11m} \
     speaker.announceRefresh={60,60ms,25h} speaker.announceRate=0 speaker.seLinuxOptions.label=spc_t \
-    speaker.stateDirectory={,null} speaker.nftables=false logLevel={warning,all} \
+    speaker.stateDirectory={,null} speaker.nftables=false logLevel={warning,all} monitoring.tls.{secretName=A/b,secret=a} \
     {loadBalancerClass,monitoring.addressMetrics,monitoring.openelbMetrics}=null; do
     if render --set "$wrong" >/dev/null 2>&1; then
         echo "the schema accepts $wrong" >&2

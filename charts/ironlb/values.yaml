@@ -128,7 +128,7 @@ speaker:
   # The delay applies only to addresses that other nodes advertise. Raise the value if your network plugin needs longer to forward traffic.
   bootDelay: 10s
   # Address and port of /metrics for Prometheus. Leave empty to disable metrics. The speaker uses the host network, so any host that can
-  # reach the node can read them.
+  # reach the node can read them, unless you set `monitoring.tls.clientCaSecretName`.
   metricsAddress: ":7487"
   # A directory on the node. A speaker that restarts while the API server is down reads its saved state from there. During an upgrade, the old
   # speaker uses it to hand over to the new one. Use a directory that is empty after a reboot.
@@ -192,14 +192,20 @@ monitoring:
   addressMetrics: true
   # Also exports OpenELB's metric names, such as `session_up`, for its dashboards and alerts.
   openelbMetrics: false
-  # Puts prometheus.io/scrape and prometheus.io/port on the pods, for a Prometheus without the operator.
+  # Puts prometheus.io/scrape and prometheus.io/port on the pods, for a Prometheus without the operator. HTTPS adds prometheus.io/scheme.
   scrapeAnnotations: false
+  tls:
+    # A Secret with `tls.crt` and `tls.key` in the release's namespace. If set, the pods serve metrics only over HTTPS.
+    secretName: ""
+    # A Secret with `ca.crt` in the release's namespace. If set, clients need a certificate from this CA. Every node can read the whole
+    # Secret, so it should contain no private key.
+    clientCaSecretName: ""
   serviceMonitor:
     # Installs a ServiceMonitor for the Prometheus operator, and a headless Service for each component.
     enabled: false
     # The labels by which your Prometheus selects it. kube-prometheus-stack needs `release` with the name of its own release.
     labels: {}
-    # Additional fields for its endpoint, such as `interval`, `relabelings` or `metricRelabelings`.
+    # Additional fields for its endpoint, such as `interval`, `relabelings` or `metricRelabelings`. HTTPS requires `tlsConfig`.
     endpoint: {}
   prometheusRule:
     # Installs the alerts as a PrometheusRule for the Prometheus operator.

@@ -60,7 +60,8 @@ monitoring:
   addressMetrics: false
   openelbMetrics: true
   scrapeAnnotations: true
-  serviceMonitor: {enabled: true, labels: {release: monitoring}, endpoint: {interval: 10s}}
+  tls: {secretName: metrics-tls, clientCaSecretName: metrics-client-ca}
+  serviceMonitor: {enabled: true, labels: {release: monitoring}, endpoint: {interval: 10s, tlsConfig: {serverName: ironlb-metrics}}}
   prometheusRule:
     enabled: true
     labels: {release: monitoring}

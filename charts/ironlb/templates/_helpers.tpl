@@ -87,12 +87,55 @@ app.kubernetes.io/component: {{ .component }}
 {{- .metricsAddress | default "" | splitList ":" | last }}
 {{- end }}
 
+{{/* "true" if the component serves metrics over HTTPS, or nothing. Call like ironlb.metadata. */}}
+{{- define "ironlb.hasMetricsTls" -}}
+{{- $tls := .root.Values.monitoring.tls | default dict }}
+{{- if and $tls.clientCaSecretName (not $tls.secretName) }}
+{{- fail "monitoring.tls.clientCaSecretName requires HTTPS: set monitoring.tls.secretName" }}
+{{- end }}
+{{- if and $tls.secretName (index .root.Values .component).metricsAddress }}true{{ end }}
+{{- end }}
+
+{{/* The arguments for HTTPS. Call this and the next two only if ironlb.hasMetricsTls is true. */}}
+{{- define "ironlb.metricsTlsArgs" -}}
+- --metrics-cert-dir=/etc/ironlb/metrics-tls
+{{- if .Values.monitoring.tls.clientCaSecretName }}
+- --metrics-client-ca-file=/etc/ironlb/metrics-tls/client-ca.crt
+{{- end }}
+{{- end }}
+
+{{/* The mount has no subPath, because the kubelet would not update the files. */}}
+{{- define "ironlb.metricsTlsMount" -}}
+- {name: metrics-tls, mountPath: /etc/ironlb/metrics-tls, readOnly: true}
+{{- end }}
+
+{{/* The Secrets are optional, because their issuer may need a load balancer first. The volume is projected, because openshift.yaml
+     allows that type. The CA's Secret may also contain a private key, so only its certificate is mounted. */}}
+{{- define "ironlb.metricsTlsVolume" -}}
+- name: metrics-tls
+  projected:
+    sources:
+      - secret:
+          name: {{ quote .Values.monitoring.tls.secretName }}
+          optional: true
+          items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+      {{- with .Values.monitoring.tls.clientCaSecretName }}
+      - secret:
+          name: {{ quote . }}
+          optional: true
+          items: [{key: ca.crt, path: client-ca.crt}]
+      {{- end }}
+{{- end }}
+
 {{/* Annotations of pods, or nothing. Call like ironlb.metadata. */}}
 {{- define "ironlb.podAnnotations" -}}
 {{- $values := index .root.Values .component }}
 {{- $all := merge (dict) ($values.podAnnotations | default dict) }}
 {{- with and .root.Values.monitoring.scrapeAnnotations (include "ironlb.metricsPort" $values) }}
 {{- $all = merge $all (dict "prometheus.io/scrape" "true" "prometheus.io/port" .) }}
+{{- if include "ironlb.hasMetricsTls" $ }}
+{{- $all = merge $all (dict "prometheus.io/scheme" "https") }}
+{{- end }}
 {{- end }}
 {{- with $all }}
 {{- toYaml . }}

@@ -1,4 +1,5 @@
 {{- $labels := dict "root" $ "component" "controller" }}
+{{- $hasTls := include "ironlb.hasMetricsTls" $labels }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -48,6 +49,9 @@ spec:
             - controller
             {{- include "ironlb.commonArgs" . | nindent 12 }}
             - --metrics-address={{ .Values.controller.metricsAddress }}
+            {{- if $hasTls }}
+            {{- include "ironlb.metricsTlsArgs" . | nindent 12 }}
+            {{- end }}
             {{- with .Values.controller.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -63,6 +67,12 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+      {{- if $hasTls }}
+          volumeMounts:
+            {{- include "ironlb.metricsTlsMount" . | nindent 12 }}
+      volumes:
+        {{- include "ironlb.metricsTlsVolume" . | nindent 8 }}
+      {{- end }}
       {{- with .Values.controller.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}

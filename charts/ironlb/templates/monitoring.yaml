@@ -8,6 +8,13 @@
 
 {{- $monitor := .Values.monitoring.serviceMonitor }}
 {{- if $monitor.enabled }}
+{{- $endpoint := merge (dict "port" "metrics") ($monitor.endpoint | default dict) }}
+{{- if (.Values.monitoring.tls | default dict).secretName }}
+{{- if not $endpoint.tlsConfig }}
+{{- fail "with monitoring.tls.secretName, Prometheus must verify the certificate: set monitoring.serviceMonitor.endpoint.tlsConfig with ca and serverName (docs/monitoring.md)" }}
+{{- end }}
+{{- $_ := set $endpoint "scheme" "https" }}
+{{- end }}
 {{- range $component := list "controller" "speaker" }}
 {{- with include "ironlb.metricsPort" (index $.Values $component) }}
 {{- $labels := dict "root" $ "component" $component }}
@@ -41,7 +48,7 @@ spec:
   # The alert IronlbPodDown finds its targets by this label.
   targetLabels: [app.kubernetes.io/name]
   endpoints:
-    - {{ merge (dict "port" "metrics") ($monitor.endpoint | default dict) | toJson }}
+    - {{ toJson $endpoint }}
 {{- end }}
 
 {{- $rule := .Values.monitoring.prometheusRule }}

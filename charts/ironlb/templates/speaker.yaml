@@ -1,4 +1,5 @@
 {{- $labels := dict "root" $ "component" "speaker" }}
+{{- $hasTls := include "ironlb.hasMetricsTls" $labels }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -53,6 +54,9 @@ spec:
             - speaker
             {{- include "ironlb.commonArgs" . | nindent 12 }}
             - --metrics-address={{ .Values.speaker.metricsAddress }}
+            {{- if $hasTls }}
+            {{- include "ironlb.metricsTlsArgs" . | nindent 12 }}
+            {{- end }}
             - --hello-interval={{ .Values.speaker.helloInterval }}
             - --hello-multiplier={{ .Values.speaker.helloMultiplier }}
             - --announce-rate={{ .Values.speaker.announceRate }}
@@ -91,9 +95,15 @@ spec:
               add: {{ include "ironlb.speakerCapabilities" . }}
           volumeMounts:
             - {name: state, mountPath: /run/ironlb/state}
+            {{- if $hasTls }}
+            {{- include "ironlb.metricsTlsMount" . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: state
           hostPath: {path: {{ quote .Values.speaker.stateDirectory }}, type: DirectoryOrCreate}
+        {{- if $hasTls }}
+        {{- include "ironlb.metricsTlsVolume" . | nindent 8 }}
+        {{- end }}
       {{- with .Values.speaker.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
