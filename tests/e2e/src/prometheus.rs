@@ -36,10 +36,17 @@ pub struct Prometheus {
 
 impl Prometheus {
     /// Starts without targets. It scrapes and evaluates `rules` every second.
-    pub fn start(directory: &Path, rules: &Value) -> Result<Self> {
+    ///
+    /// It takes `scheme` and `tlsConfig` from the `endpoint` of a ServiceMonitor, and uses HTTP without one.
+    /// `directory` must contain each key of a Secret in `tlsConfig` as the file `SECRET/KEY`.
+    pub fn start(directory: &Path, rules: &Value, endpoint: Option<&Value>) -> Result<Self> {
         let [config, rule_file, targets] =
             ["config", "rules", "targets"].map(|name| directory.join(format!("{name}.json")));
-        let scrape = json!({"job_name": "ironlb", "file_sd_configs": [{"files": [targets]}]});
+        let mut scrape = json!({"job_name": "ironlb", "file_sd_configs": [{"files": [targets]}]});
+        if let Some(endpoint) = endpoint {
+            scrape["scheme"] = endpoint["scheme"].clone();
+            scrape["tls_config"] = tls_config(directory, &endpoint["tlsConfig"])?;
+        }
         let global = json!({"scrape_interval": "1s", "evaluation_interval": "1s"});
         std::fs::write(
             &config,
@@ -100,6 +107,20 @@ impl Prometheus {
     }
 }
 
+/// The `tls_config` that the operator makes of a ServiceMonitor's `tlsConfig`.
+fn tls_config(directory: &Path, tls: &Value) -> Result<Value> {
+    let file = |secret: &Value| -> Result<PathBuf> {
+        let (name, key) = secret["name"].as_str().zip(secret["key"].as_str()).with_context(|| tls.to_string())?;
+        Ok(directory.join(name).join(key))
+    };
+    Ok(json!({
+        "server_name": tls["serverName"],
+        "ca_file": file(&tls["ca"]["secret"])?,
+        "cert_file": file(&tls["cert"]["secret"])?,
+        "key_file": file(&tls["keySecret"])?,
+    }))
+}
+
 /// Starts a Prometheus with the chart's alerts. Waits until it has scraped the leader and all speakers, and the query
 /// `state` gives a series. Then waits until no critical alert is pending.
 pub async fn wait_for_no_critical_alert(ns: &TestNamespace<'_>, state: &str) -> Result<()> {
@@ -110,7 +131,7 @@ pub async fn wait_for_no_critical_alert(ns: &TestNamespace<'_>, state: &str) -> 
     // The rules of a group run in order, so this series shows that the alerts have seen the same data.
     let group = rules["groups"][0]["rules"].as_array_mut().context("the chart has no rules")?;
     group.push(json!({"record": "scraped", "expr": scraped}));
-    let prometheus = Prometheus::start(&ns.directory()?, &rules)?;
+    let prometheus = Prometheus::start(&ns.directory()?, &rules, None)?;
 
     wait_for(PATIENCE, &format!("Prometheus to find {scraped}"), || async {
         prometheus.set_targets(&pod_targets(cluster).await?)?;

@@ -61,6 +61,7 @@ pub use daemon::Daemon;
 pub use netns::Netns;
 pub use network::Network;
 pub use node::Node;
+pub use pki::Authority;
 pub use router::{Bfd, BfdPeer, Neighbor, Router, RouterConfig, Software};
 pub use sandbox::{Lifetime, Sandbox};
 pub use site::Site;

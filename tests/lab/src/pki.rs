@@ -19,14 +19,15 @@ fn new_key() -> Result<KeyPair> {
 }
 
 /// A certificate authority. All its files are in one directory.
-pub(crate) struct Authority {
+#[derive(Debug)]
+pub struct Authority {
     directory: PathBuf,
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
 impl Authority {
     /// Creates the authority and writes `ca.crt`. Its key stays in memory.
-    pub(crate) fn create(directory: &Path) -> Result<Self> {
+    pub fn create(directory: &Path) -> Result<Self> {
         fs::create_dir_all(directory)?;
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, "ironlb lab");
@@ -45,7 +46,7 @@ impl Authority {
 
     /// Writes `NAME.crt` and `NAME.key` for `user`, a member of `group`. A server needs its names and addresses in
     /// `reached_at`.
-    pub(crate) fn certify(&self, name: &str, user: &str, group: Option<&str>, reached_at: &[&str]) -> Result<()> {
+    pub fn certify(&self, name: &str, user: &str, group: Option<&str>, reached_at: &[&str]) -> Result<()> {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, user);
         if let Some(group) = group {

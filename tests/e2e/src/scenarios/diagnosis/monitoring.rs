@@ -1,4 +1,4 @@
-//! A real Prometheus scrapes the site, with the alerts and the dashboard of the chart.
+//! A real Prometheus scrapes the site over HTTPS, with the alerts and the dashboard of the chart.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use ironlb_api::SpeakerStatus;
 use ironlb_api::names::condition;
-use ironlb_lab::wait_for;
+use ironlb_lab::netns::{CONTROL_PLANE, Netns};
+use ironlb_lab::{Authority, wait_for};
 use serde_json::{Value, json};
 
 use crate::cluster::PATIENCE;
@@ -21,7 +22,7 @@ use crate::{manifests, owner};
 /// Leaves the release with its values for monitoring, so it is the last scenario of its site.
 pub const SCENARIO: Scenario = Scenario {
     name: "monitoring",
-    shows: "the operator's schemas accept the chart's objects; Prometheus finds all pods; a healthy site fires no alert, also in an upgrade; faults raise their alerts; each query of the dashboard works",
+    shows: "the operator's schemas accept the chart's objects; Prometheus scrapes all pods over HTTPS; a client without a certificate is refused; a healthy site fires no alert, also in an upgrade; faults raise their alerts; each query of the dashboard works",
     first_address: 190,
     run: |ns| Box::pin(run(ns)),
 };
@@ -29,13 +30,24 @@ pub const SCENARIO: Scenario = Scenario {
 const VALUES: &str = "monitoring.serviceMonitor.enabled=true,monitoring.prometheusRule.enabled=true,monitoring.dashboard.enabled=true,\
     monitoring.openelbMetrics=true";
 
+/// The values of `docs/monitoring.md`. They are set before Prometheus starts, because scrapes fail during the switch.
+const HTTPS: &str = "monitoring.tls.secretName=ironlb-metrics,monitoring.tls.clientCaSecretName=metrics-client-ca,\
+    monitoring.serviceMonitor.endpoint.tlsConfig.serverName=ironlb-metrics,\
+    monitoring.serviceMonitor.endpoint.tlsConfig.ca.secret.name=ironlb-metrics,\
+    monitoring.serviceMonitor.endpoint.tlsConfig.ca.secret.key=ca.crt,\
+    monitoring.serviceMonitor.endpoint.tlsConfig.cert.secret.name=prometheus-client,\
+    monitoring.serviceMonitor.endpoint.tlsConfig.cert.secret.key=tls.crt,\
+    monitoring.serviceMonitor.endpoint.tlsConfig.keySecret.name=prometheus-client,\
+    monitoring.serviceMonitor.endpoint.tlsConfig.keySecret.key=tls.key";
+
 /// The panels that have no data in this scenario.
 const EMPTY_PANELS: [&str; 2] = ["Speaker warnings", "API server errors"];
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
+    create_certificates(ns).await?;
     let [monitor, rule, dashboard] = install(ns).await?;
-    let prometheus = Prometheus::start(&ns.directory()?, &rule["spec"])?;
+    let prometheus = Prometheus::start(&ns.directory()?, &rule["spec"], Some(&monitor["spec"]["endpoints"][0]))?;
     let steps = async {
         // One Eip is full by design. The other has ten addresses.
         let vip = ns.serve_web(2).await?;
@@ -52,7 +64,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         ns.condition("routed", condition::ANNOUNCED, "True").await?;
         wait_until_healthy(ns, &prometheus, vip).await?;
 
-        release::upgrade(cluster, &["--set", VALUES, "--set", "monitoring.scrapeAnnotations=true"]).await?;
+        release::upgrade(cluster, &["--set", VALUES, "--set", HTTPS, "--set", "monitoring.scrapeAnnotations=true"])
+            .await?;
         wait_until_healthy(ns, &prometheus, vip).await?;
         let fired = prometheus.query("max_over_time(ALERTS{alertstate=\"firing\"}[1h])").await?;
         ensure!(fired.is_empty(), "a healthy site fired {fired:?}");
@@ -63,6 +76,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
             ));
         }
         annotations_give_the_same_targets(ns, &monitor).await?;
+        each_pod_requires_a_client_certificate(ns, &monitor).await?;
 
         raise_alerts(ns, &prometheus, &routed).await?;
         check_dashboard(
@@ -77,6 +91,19 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     }
 }
 
+/// Writes the files for Prometheus, and creates the Secrets that the pods mount. Server and client have different CAs.
+async fn create_certificates(ns: &TestNamespace<'_>) -> Result<()> {
+    let directory = ns.directory()?;
+    Authority::create(&directory.join("ironlb-metrics"))?.certify("tls", "ironlb", None, &["ironlb-metrics"])?;
+    Authority::create(&directory.join("prometheus-client"))?.certify("tls", "prometheus", None, &[])?;
+    let create = format!("kubectl --namespace {NAMESPACE} create secret generic");
+    let script = format!(
+        "{create} ironlb-metrics --type=kubernetes.io/tls --from-file=ironlb-metrics\n\
+         {create} metrics-client-ca --from-file=prometheus-client/ca.crt"
+    );
+    ns.cluster().site.shell(&directory, &script).await.map(drop)
+}
+
 /// Installs the operator's CRDs and the chart's objects. Returns the ServiceMonitor, the PrometheusRule and the
 /// dashboard's ConfigMap.
 async fn install(ns: &TestNamespace<'_>) -> Result<[Value; 3]> {
@@ -85,7 +112,7 @@ async fn install(ns: &TestNamespace<'_>) -> Result<[Value; 3]> {
     let crds = format!("--filename={}/", programs.join("prometheus-operator").display());
     site.kubectl(&["apply", "--server-side", &crds]).await.context("make test-e2e downloads these CRDs")?;
     site.kubectl(&["wait", "--for=condition=Established", "--timeout=3m", &crds]).await?;
-    release::upgrade(ns.cluster(), &["--set", VALUES]).await?;
+    release::upgrade(ns.cluster(), &["--set", VALUES, "--set", HTTPS]).await?;
     release::wait_until_ready(ns.cluster()).await?;
     // Helm accepts fields that a schema does not have.
     let manifest = site.helm(&["get", "manifest", RELEASE, "--namespace", NAMESPACE]).await?;
@@ -137,12 +164,26 @@ async fn annotations_give_the_same_targets(ns: &TestNamespace<'_>, monitor: &Val
         for pod in release::pods(ns.cluster(), component).await?.into_values() {
             let annotations = pod.metadata.annotations.unwrap_or_default();
             ensure!(annotations.get("prometheus.io/scrape").is_some_and(|value| value == "true"), "{annotations:?}");
+            ensure!(annotations.get("prometheus.io/scheme").is_some_and(|value| value == "https"), "{annotations:?}");
             let address = pod.status.and_then(|status| status.pod_ip).zip(annotations.get("prometheus.io/port"));
             annotated.extend(address.map(|(address, port)| format!("{address}:{port}")));
         }
     }
     let monitored = prometheus::targets(ns.cluster().site.client(), monitor).await?;
     ensure!(monitored.iter().map(|(address, _)| address).eq(&annotated), "{monitored:?} are not {annotated:?}");
+    Ok(())
+}
+
+async fn each_pod_requires_a_client_certificate(ns: &TestNamespace<'_>, monitor: &Value) -> Result<()> {
+    let host = Netns::named(CONTROL_PLANE);
+    let files = ns.directory()?.join("prometheus-client");
+    let [certificate, key] = ["tls.crt", "tls.key"].map(|file| files.join(file).display().to_string());
+    for (address, _) in prometheus::targets(ns.cluster().site.client(), monitor).await? {
+        let url = format!("https://{address}/metrics");
+        let curl = ["curl", "-sS", "--fail", "--insecure", "--noproxy", "*", &url];
+        host.exec(&[curl.as_slice(), &["--cert", &certificate, "--key", &key]].concat()).await?;
+        ensure!(host.exec(&curl).await.is_err(), "{url} admits a client without a certificate");
+    }
     Ok(())
 }
 
