@@ -68,10 +68,11 @@ fn check_document(server: &ApiServer, yaml: &str) -> Result<()> {
         None if document["ironlb"].is_object() => check_values(server, &document["ironlb"]),
         None if document["helmCharts"].is_array() => check_values(server, &document["helmCharts"][0]["valuesInline"]),
         None => check_values(server, &document),
-        // The server lacks the CRDs of Argo CD, Flux, Gateway API and Kyverno, so only our values are checked.
+        // The server lacks the CRDs of Argo CD, cert-manager, Flux, Gateway API and Kyverno, so only our values are
+        // checked.
         Some("Application") => check_values(server, &document["spec"]["source"]["helm"]["valuesObject"]),
         Some("HelmRelease") => check_values(server, &document["spec"]["values"]),
-        Some("GitRepository" | "Gateway" | "PolicyException") => Ok(()),
+        Some("Certificate" | "GitRepository" | "Gateway" | "PolicyException") => Ok(()),
         // The configuration file of kind. The weekly workflow uses it.
         Some("Cluster") => Ok(()),
         Some(_) => check_manifest(server, yaml),
