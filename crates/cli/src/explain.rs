@@ -120,10 +120,15 @@ fn query(args: &Args, default_namespace: &str) -> anyhow::Result<Query> {
     }
 }
 
-/// The Services whose status shows the address, also those of another load balancer.
+/// The Services whose status shows the address, also those of another load balancer. If there are none, the Services
+/// that request the address or have it in `externalIPs`.
 fn services_with(address: IpAddr, snapshot: &Snapshot) -> Vec<ServiceId> {
-    let holders = snapshot.services.values().filter(|service| service.addresses().any(|held| held == address));
-    holders.map(|service| service.id.clone()).collect()
+    let all = snapshot.services.values();
+    let mut found: Vec<_> = all.filter(|service| service.addresses().any(|held| held == address)).collect();
+    if found.is_empty() {
+        found.extend(snapshot.services.values().filter(|service| service.asks_for(address)));
+    }
+    found.into_iter().map(|service| service.id.clone()).collect()
 }
 
 /// The answer for an address that no Service has. Fails if the Services or the Eips could not be read.

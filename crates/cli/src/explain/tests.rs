@@ -433,6 +433,15 @@ fn address_leads_to_each_of_its_services() {
 }
 
 #[test]
+fn address_in_no_status_leads_to_the_service_that_asks_for_it() {
+    for field in [", loadBalancerIP: 10.0.0.1", ", externalIPs: [10.0.0.1]"] {
+        let found = services_with(ip("10.0.0.1"), &objects(&[web("", field, "")]));
+
+        assert_eq!(found, [ServiceId::new("shop", "web")], "{field}");
+    }
+}
+
+#[test]
 fn unused_address_leads_to_its_eip_or_to_none() {
     for (address, wanted) in [("10.0.0.2", "is in Eip pool"), ("10.0.0.3", "No Eip has 10.0.0.3")] {
         let text = unused_address(ip(address), &with_shared_address(), &[]).unwrap().to_string();
