@@ -45,7 +45,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     if !args.yes {
         if !moves.is_empty() {
             println!(
-                "\nNothing was moved. To move the addresses, add --yes. \
+                "\nNothing was moved. To move the addresses, check the new nodes with ironlb doctor, and add --yes. \
                  Without connection draining, open connections to them are reset."
             );
         }

@@ -545,7 +545,8 @@ impl fmt::Display for RefusalCause {
             Self::HeldAgainstSelectors { address, eip } => write!(
                 f,
                 "the selectors of Eip {eip} do not admit this Service, but it keeps {address}; to admit it, correct \
-                 its labels, or namespaces, namespaceSelector or serviceSelector of the Eip"
+                 the labels of the Service or its namespace, or namespaces, namespaceSelector or serviceSelector of \
+                 the Eip"
             ),
             Self::HeldInConflict { address, mac } => write!(
                 f,

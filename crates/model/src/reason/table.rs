@@ -363,8 +363,8 @@ reasons! {
             "Check the controller that set the finalizer. If that controller is gone, run the command in the message.";
         NoLongerAdmitted: Warning, "The Eip has `enforceSelectors`, and the Service does not match its selectors. The \
              Service keeps its address and stays reachable, but would not get it back after a restore.",
-            "To admit the Service, correct its labels or the selectors of the Eip. Otherwise move it to another address \
-             as its message says, which ends its open connections.",
+            "To admit the Service, correct the labels of the Service or its namespace, or the selectors of the Eip. \
+             Otherwise move it to another address as its message says, which ends its open connections.",
             "eip.md#limit-a-pool-to-namespaces";
         NoLongerSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is \
              misspelled. It keeps its address, but similar new Services get none.",
@@ -475,7 +475,8 @@ reasons! {
              or `StrictArpDisabled` in the output of `ironlb doctor`.";
         RebalanceSuggested: Warning, "An address is not on its preferred node or is on an excluded node, or one node \
              answers for far more addresses than the others.",
-            "Run `kubectl ironlb rebalance` to preview the moves, and add `--yes` to apply them.",
+            "First fix the other findings about nodes, because an address can move to any node. Then run `kubectl \
+             ironlb rebalance` to preview the moves, and add `--yes` to apply them.",
             "layer2.md#spread-the-addresses-again";
     }
     "The connection test of doctor" {
