@@ -7,8 +7,8 @@ use ironlb_ipam::Verdict;
 use ironlb_model::well_known::condition::ROUTE_RESTRICTIONS;
 use ironlb_model::{Condition, ConditionStatus, EipName, Reason, Service, Snapshot, restrictions_entry};
 
-/// Chosen: ironlb announces two addresses of a Service, and eight entries fit into the 32 KiB of a message.
-const MAX_ADDRESSES: usize = 8;
+/// Each vip has room for an entry.
+const MAX_ADDRESSES: usize = ironlb_model::Record::MAX_ADDRESSES;
 
 /// The restrictions of each Eip. They are computed once in a round, because an Eip can name 10,000 peers.
 pub(crate) struct RouteRestrictions(BTreeMap<EipName, String>);

@@ -101,7 +101,7 @@ impl<'a> Allocation<'a> {
     }
 
     /// Blocks the addresses that a Service with a write in flight gets in a later plan: the one that it requests, and
-    /// the one that it had before its status was lost. This plan allocates nothing to the Service, but the Eip may be
+    /// those that it had before its status was lost. This plan allocates nothing to the Service, but the Eip may be
     /// newer than the write, or the write may fail.
     fn block_for_later(&mut self, service: &'a Service, written: &[IpAddr]) {
         for family in IpFamily::ALL {
@@ -113,11 +113,10 @@ impl<'a> Allocation<'a> {
                 self.block_if_allowed(service, requested, eip, written);
             }
 
-            if let Some(former) = service.record.all().find(is_of_family)
-                && !written.contains(&former)
-                && let Some(eip) = self.precedence.for_remembered(service, former, &self.taken)
-            {
-                self.block_if_allowed(service, former, eip, written);
+            for former in service.record.former(family).filter(|former| !written.contains(former)) {
+                if let Some(eip) = self.precedence.for_remembered(service, former, &self.taken) {
+                    self.block_if_allowed(service, former, eip, written);
+                }
             }
         }
     }
@@ -216,7 +215,7 @@ impl<'a> Allocation<'a> {
     pub(crate) fn allocate_remembered(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         let address = need.remembered?;
         // Without a refusal, a later pass would take an address of another Eip, and overwrite the record.
-        if need.outcome.is_none() && self.taken.is_free(address) {
+        if need.outcome.is_none() && need.requested != Some(address) && self.taken.is_free(address) {
             if !self.overlay.waited.contains(&service.id) && self.precedence.lacks_eip_of(service, address) {
                 return Some(Err(RefusalCause::WaitingForEip { address }));
             }
@@ -225,9 +224,18 @@ impl<'a> Allocation<'a> {
             }
         }
 
-        let eip = self.precedence.for_remembered(service, address, &self.taken)?;
-        self.check_address(service, address, eip, &need.replaces).ok()?;
-        Some(Ok((address, eip)))
+        if let Some(eip) = self.precedence.for_remembered(service, address, &self.taken)
+            && self.check_address(service, address, eip, &need.replaces).is_ok()
+        {
+            return Some(Ok((address, eip)));
+        }
+        if !need.only_restores {
+            return None;
+        }
+
+        // No other pass looks at this need. So here the Service joins the other holders, or its request is refused.
+        let as_request = self.allocate_address(service, need, address);
+        (as_request.is_ok() || need.requested == Some(address)).then_some(as_request)
     }
 
     /// The address that another controller has cleared from the status. It comes before all requests, because they may

@@ -9,7 +9,7 @@ use ironlb_model::well_known::annotation::{
 };
 use ironlb_model::{
     Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port, Product, Reason,
-    RequestSource, Service, ServiceId, Sharing,
+    Record, RequestSource, Service, ServiceId, Sharing,
 };
 
 use crate::in_use::User;
@@ -163,6 +163,12 @@ pub enum RefusalCause {
     ExternalIpWithSourceRanges { address: IpAddr },
     /// Calico's annotation requests this address, and the Service does not have it.
     CalicoRequest { address: IpAddr },
+    /// The status has these addresses beside others of their family, and no Eip can allocate them.
+    UnservedWithoutEip { addresses: Vec<IpAddr> },
+    /// The status has these addresses beside [`Record::MAX_ADDRESSES`] that ironlb serves.
+    UnservedOverLimit { addresses: Vec<IpAddr> },
+    /// The Service has [`Record::MAX_ADDRESSES`] addresses of the other family.
+    NoRoomForFamily { family: IpFamily },
     /// The Service wants addresses of two families and got none of this family.
     SecondFamilyMissing { family: IpFamily, because: Box<Self> },
 }
@@ -236,6 +242,9 @@ impl RefusalCause {
             | Self::ExternalIpNotAnnounced { .. }
             | Self::ExternalIpWithSourceRanges { .. }
             | Self::CalicoRequest { .. } => Reason::RequestIgnored,
+            Self::UnservedWithoutEip { .. } | Self::UnservedOverLimit { .. } | Self::NoRoomForFamily { .. } => {
+                Reason::FurtherAddressNotServed
+            }
             Self::HeldAgainstReservation { .. } => Reason::ReservationHeld,
             Self::HeldByOlderRule { .. } => Reason::ConflictingRequests,
             Self::SharedClash { .. } => Reason::PortConflict,
@@ -300,6 +309,9 @@ impl RefusalCause {
 
 const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address in spec.address of the Eip and set \
     spec.allowNodeAddresses: true (see docs/eip.md for the risks)";
+
+const NO_SECOND_ADDRESS: &str = "; ironlb allocates no second address of a family, so a longer list may name only \
+    addresses that the Service has";
 
 const SHARE_NODES: &str = "put both Services into one namespace and give them the same annotation \
     ironlb.io/sharing-key, use externalTrafficPolicy Cluster for both, or request another address";
@@ -382,7 +394,8 @@ impl fmt::Display for RefusalCause {
             Self::RequestUnreadable { text } => write!(
                 f,
                 "invalid address request {text:?}: expected one IP address, or one of each family \
-                 separated by a comma"
+                 separated by a comma{}",
+                if text.contains(',') { NO_SECOND_ADDRESS } else { "" }
             ),
             Self::RequestWrongFamily { address } => write!(
                 f,
@@ -585,7 +598,7 @@ impl fmt::Display for RefusalCause {
                 "{by} requests {}, but the Service keeps the address that it had before ironlb read this annotation; \
                  correct the annotation, or move the Service by removing every annotation with this request and then \
                  adding it again (do not use kubectl replace)",
-                requested.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
+                listed(requested)
             ),
             Self::RequestsDisagree { counts, ignored } => {
                 write!(
@@ -636,9 +649,32 @@ impl fmt::Display for RefusalCause {
                 "annotation {CALICO_ADDRESSES} requests {address}, but ironlb does not apply this annotation; to get \
                  the address, set annotation {ADDRESSES}: {address}"
             ),
+            Self::UnservedWithoutEip { addresses } => write!(
+                f,
+                "no Eip can allocate {} in the status, and ironlb announces no such address; add it to an Eip, or \
+                 release it (see docs/services.md)",
+                listed(addresses)
+            ),
+            Self::UnservedOverLimit { addresses } => write!(
+                f,
+                "ironlb serves at most {} addresses of a Service, so it does not announce {}; release some addresses, \
+                 and request them for other Services (see docs/services.md)",
+                Record::MAX_ADDRESSES,
+                listed(addresses)
+            ),
+            Self::NoRoomForFamily { family } => write!(
+                f,
+                "ironlb serves at most {} addresses of a Service, so there is no room for an {family} address; release \
+                 one of the others (see docs/services.md)",
+                Record::MAX_ADDRESSES
+            ),
             Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
         }
     }
+}
+
+fn listed(addresses: &[IpAddr]) -> String {
+    addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }
 
 /// The command that removes what a former load balancer has left on a Service, and ironlb's record of the old address.

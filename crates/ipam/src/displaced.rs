@@ -2,7 +2,7 @@
 //! Service, and the command that replaces them.
 //!
 //! The command is an ordinary request for a free address. So a tenant can run it, and the Service keeps its old address
-//! if the request fails.
+//! if the request fails. A request replaces all addresses of its family, so a family with several gets only a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -16,7 +16,7 @@ use crate::binding::refuses;
 use crate::keep::{Need, displacement_cause};
 use crate::requested::names;
 use crate::taken::is_buggy;
-use crate::verdict::{ServiceVerdict, Vip};
+use crate::verdict::{ServiceVerdict, Verdict};
 
 /// Sets the advice of the Services at the positions `displaced`. It blocks the suggested addresses, so it comes last.
 ///
@@ -27,8 +27,19 @@ pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict]
     for index in displaced {
         let entry = &mut services[*index];
         let Some(service) = snapshot.services.get(&entry.service.id) else { continue };
-        entry.verdict.advice = suggestions.make_advice(service, &entry.verdict.vips);
+        let advice = [warning_about_several(&entry.verdict), suggestions.make_advice(service, &entry.verdict)];
+        entry.verdict.advice = advice.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
     }
+}
+
+/// Many causes advise a request for another address or Eip, so the warning comes with any of them.
+fn warning_about_several(verdict: &Verdict) -> Option<String> {
+    let has_cause = !verdict.unmet.is_empty() || !verdict.notes.is_empty();
+    (has_cause && verdict.families_with_several().next().is_some()).then(|| {
+        "this Service has several addresses of one family, and a request for another address or Eip replaces all of \
+         them with one (to release a single address, see docs/services.md)"
+            .to_owned()
+    })
 }
 
 struct Suggestions<'a> {
@@ -41,12 +52,13 @@ struct Suggestions<'a> {
 
 impl<'a> Suggestions<'a> {
     /// `None` if this plan already replaces the displaced addresses.
-    fn make_advice(&mut self, service: &'a Service, vips: &[Vip]) -> Option<String> {
+    fn make_advice(&mut self, service: &'a Service, verdict: &Verdict) -> Option<String> {
         let Allocation { snapshot, pools, overlay, .. } = self.allocation;
         let mut replacements = BTreeMap::new();
         let mut offering = BTreeSet::new();
         let mut exhausted_family = None;
-        for vip in vips.iter().filter(|vip| !vip.is_new) {
+        let several: Vec<IpFamily> = verdict.families_with_several().collect();
+        for vip in verdict.vips.iter().filter(|vip| !vip.is_new && !several.contains(&IpFamily::of(vip.address))) {
             let eip = pools.eip_of(vip.address, &service.id);
             if displacement_cause(service, vip.address, eip, snapshot, pools, overlay).is_none() {
                 continue;
@@ -125,12 +137,13 @@ impl<'a> Suggestions<'a> {
 }
 
 /// The command that requests these addresses. It changes the field that the Service uses, and keeps its other request.
-fn request_command(service: &Service, mut addresses: BTreeMap<IpFamily, String>) -> String {
-    for requested in &service.requested {
-        addresses.entry(IpFamily::of(*requested)).or_insert_with(|| requested.to_string());
-    }
+fn request_command(service: &Service, new: BTreeMap<IpFamily, String>) -> String {
+    let kept = service.requested.iter().map(|requested| (IpFamily::of(*requested), requested.to_string()));
+    let mut addresses: Vec<_> = kept.filter(|(family, _)| !new.contains_key(family)).collect();
+    addresses.extend(new);
+    addresses.sort_by_key(|(family, _)| *family);
     let fits_in_spec = addresses.len() == 1;
-    let value = addresses.into_values().collect::<Vec<_>>().join(",");
+    let value = addresses.into_iter().map(|(_, text)| text).collect::<Vec<_>>().join(",");
     let namespace = &service.id.namespace;
     let name = &service.id.name;
 

@@ -3,6 +3,8 @@
 //! A Service of ours keeps the addresses in its status. Only the user moves an address. After a new request, ironlb
 //! replaces the address as soon as it can allocate the requested one.
 
+pub(crate) mod several;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -46,6 +48,8 @@ pub(crate) struct Need {
     pub(crate) requested: Option<IpAddr>,
     /// The address that the Service held before its status was lost. It comes before any other address.
     pub(crate) remembered: Option<IpAddr>,
+    /// True if `remembered` is one of several of its family. The Service gets no other address for this need.
+    pub(crate) only_restores: bool,
     pub(crate) replaces: Vec<IpAddr>,
     /// The address in `replaces` that another host uses. The Service releases it even if it gets no other.
     pub(crate) in_conflict: Option<IpAddr>,
@@ -59,11 +63,16 @@ pub(crate) struct Need {
 impl Need {
     /// The need for any address in place of this one.
     pub(crate) fn instead_of(old: IpAddr) -> Self {
+        Self { replaces: vec![old], ..Self::any(IpFamily::of(old)) }
+    }
+
+    fn any(family: IpFamily) -> Self {
         Self {
-            family: IpFamily::of(old),
+            family,
             requested: None,
             remembered: None,
-            replaces: vec![old],
+            only_restores: false,
+            replaces: Vec::new(),
             in_conflict: None,
             tries: Tries::default(),
             outcome: None,
@@ -73,6 +82,9 @@ impl Need {
     /// True if this pass looks at the need. A Service whose request was refused still gets back the address that it
     /// held before its status was lost.
     pub(crate) fn is_open(&self, pass: Pass) -> bool {
+        if self.only_restores {
+            return self.outcome.is_none() && pass == Pass::Remembered;
+        }
         self.outcome.is_none() || (pass == Pass::Remembered && matches!(self.outcome, Some(Err(_))))
     }
 }
@@ -131,17 +143,19 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
         return draft;
     }
 
-    for address in service.addresses().filter(|address| is_held(service, *address, view.snapshot, view.pools)) {
+    for address in several::served_addresses(service, view) {
         draft.hold(address, view);
         if is_requested_elsewhere(service, address, view) || is_used_by_other_host(service, address, view) {
             draft.verdict.outdated.push(address);
         }
     }
+    draft.keep_partly_outdated();
 
     if only_observes {
         draft.verdict.unmet.push(RefusalCause::OpenElbRunning { what: view.snapshot.openelb.clone() });
     } else {
         draft.plan_changes(view);
+        draft.add_notes_on_unserved(view);
     }
 
     draft.add_notes_on_ignored_requests();
@@ -254,6 +268,7 @@ impl Draft<'_> {
                 self.needs.push(need);
             }
         }
+        self.adjust_needs_to_several(view);
     }
 
     /// The Service gets no new address. It still gets back the addresses that it held before its status was lost.
@@ -262,19 +277,22 @@ impl Draft<'_> {
         let lost = needs.filter(|need| need.remembered.is_some());
         self.needs = lost.map(|need| Need { outcome: Some(Err(reason.clone())), ..need }).collect();
         self.verdict.unmet.push(reason);
+        self.adjust_needs_to_several(view);
     }
 
     /// `None` if the Service keeps its address of this family.
     fn find_need(&self, family: IpFamily, view: &View<'_>) -> Option<Need> {
         let service = self.service;
-        let requested = service.requested.iter().copied().find(|address| IpFamily::of(*address) == family);
+        let of_family = || service.requested.iter().copied().filter(|address| IpFamily::of(*address) == family);
+        let requested = of_family().next();
 
         let mut has_address = false;
         let mut replaces = Vec::new();
         for held in self.verdict.addresses().filter(|address| IpFamily::of(*address) == family) {
             has_address = true;
-            if let Some(requested) = requested {
-                if held == requested || is_held_by_older_rule(service, held) {
+            if requested.is_some() {
+                // A request for any address of the status, served or not, replaces none of the others.
+                if of_family().any(|one| service.has_in_status(one)) || is_held_by_older_rule(service, held) {
                     return None;
                 }
                 replaces.push(held);
@@ -296,7 +314,7 @@ impl Draft<'_> {
         if let Some(address) = in_conflict {
             tries.add_failure(address);
         }
-        Some(Need { family, requested, remembered, replaces, in_conflict, tries, outcome })
+        Some(Need { family, requested, remembered, only_restores: false, replaces, in_conflict, tries, outcome })
     }
 
     /// Notes that an address is kept although the annotation requests another. The note comes first, because the first
@@ -389,24 +407,22 @@ impl Draft<'_> {
 
     /// The address of this family that the Service held before its status was lost. Its own record overrides that of
     /// OpenELB.
-    ///
-    /// The address of another load balancer applies only after the removal of that load balancer.
     fn remembered_address(&self, family: IpFamily, view: &View<'_>) -> Option<IpAddr> {
-        let service = self.service;
-        let is_usable = |address: &IpAddr| IpFamily::of(*address) == family && !self.verdict.released.contains(address);
-
-        if let Some(own) = service.record.allocated().find(is_usable) {
-            return Some(own);
+        if let Some(recorded) = self.recorded_addresses(family, view).first() {
+            return Some(*recorded);
         }
-        if let Some(inherited) = service.record.inherited.iter().copied().find(is_usable)
-            && view.snapshot.also_served_by(service).is_none()
-        {
-            return Some(inherited);
-        }
-        if !service.ingress.is_empty() {
+        if !self.service.ingress.is_empty() {
             return None;
         }
-        view.listed.get(&service.id)?.iter().copied().find(is_usable)
+        view.listed.get(&self.service.id)?.iter().copied().find(|address| IpFamily::of(*address) == family)
+    }
+
+    /// The addresses of this family in the record. Those of another load balancer apply only after its removal.
+    fn recorded_addresses(&self, family: IpFamily, view: &View<'_>) -> ShortVec<IpAddr> {
+        let record = &self.service.record;
+        let is_other_gone = view.snapshot.also_served_by(self.service).is_none();
+        let applies = |address: &IpAddr| is_other_gone || record.allocated().any(|own| own == *address);
+        record.former(family).filter(|address| applies(address) && !self.verdict.released.contains(address)).collect()
     }
 }
 

@@ -9,6 +9,7 @@ use ironlb_model::{EipName, FamilyPolicy, IpFamily, Service, ServiceId, ShortVec
 use crate::allocatable::AllocatablePools;
 use crate::allocation::{Allocation, AllocationResult, Observer};
 use crate::cause::RefusalCause;
+use crate::keep::several::is_superseded;
 use crate::keep::{self, Draft, Need, Pass, View};
 use crate::overlay::Overlay;
 use crate::requested::wanted_families;
@@ -100,7 +101,7 @@ struct Drafts<'a> {
     waiting: Vec<Waiting<'a>>,
     /// Positions in `services`.
     with_external_ips: Vec<usize>,
-    /// Positions in `services`.
+    /// Positions in `services`. Includes the Services with several addresses of a family, which get advice too.
     with_displaced: Vec<usize>,
     has_requests: bool,
     has_remembered: bool,
@@ -111,12 +112,13 @@ impl<'a> Drafts<'a> {
         let mut drafts = Self { services: Vec::with_capacity(snapshot.services.len()), ..Self::default() };
         for (index, shared) in snapshot.services.values().enumerate() {
             let Draft { service, verdict, needs, displaced } = keep::draft(shared, view);
+            let needs_advice = !displaced.is_empty() || verdict.families_with_several().next().is_some();
             drafts.services.push(ServiceVerdict { service: Arc::clone(shared), verdict });
 
             if !service.external_ips.is_empty() {
                 drafts.with_external_ips.push(index);
             }
-            if !displaced.is_empty() {
+            if needs_advice {
                 drafts.with_displaced.push(index);
             }
             if !needs.is_empty() {
@@ -142,7 +144,11 @@ impl<'a> Drafts<'a> {
         let is_last_pass = pass == Pass::Any;
         for Waiting { index, service, needs, .. } in &mut self.waiting {
             let verdict = &mut self.services[*index].verdict;
-            for need in needs.iter_mut().filter(|need| need.is_open(pass)) {
+            for position in 0..needs.len() {
+                if !needs[position].is_open(pass) || is_superseded(&needs[position], needs, pass) {
+                    continue;
+                }
+                let need = &mut needs[position];
                 let Some(outcome) = allocate(allocation, service, need) else { continue };
                 observer.on_settled(allocation, service, need, pass, &outcome);
                 if let Ok((address, eip)) = outcome {
@@ -188,13 +194,17 @@ fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterat
             }
         }
 
+        if need.only_restores && need.outcome.is_none() {
+            verdict.missing.retain(|address| Some(*address) != need.remembered);
+        }
+
         // `PreferDualStack` does not require the second family, unless the user requests an address of it. The commands
         // learn of a pause only from the reason of the condition, so that is never a mere note.
         let is_optional = has_enough && need.requested.is_none() && need.replaces.is_empty() && !need.tries.is_paused;
         match need.outcome {
             Some(Ok(())) => verdict.release(&need.replaces),
             Some(Err(reason)) if verdict.unmet.contains(&reason) => {}
-            Some(Err(reason)) if is_optional => {
+            Some(Err(reason)) if is_optional && !need.only_restores => {
                 let because = Box::new(reason);
                 verdict.notes.push(RefusalCause::SecondFamilyMissing { family: need.family, because });
             }
@@ -203,7 +213,7 @@ fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterat
                 verdict.unmet.reserve_exact(1);
                 verdict.unmet.push(reason);
             }
-            // The last pass settles every need.
+            // A former address that is given up, or a need that the former addresses have met.
             None => {}
         }
     }

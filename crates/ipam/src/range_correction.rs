@@ -16,6 +16,7 @@ use ironlb_model::{
 
 use crate::allocation::Allocation;
 use crate::cause::RefusalCause;
+use crate::keep::several::is_sibling;
 use crate::keep::{Need, refusal_if_served_by_other};
 use crate::sharers::has_reason;
 use crate::verdict::{ServiceVerdict, Verdict};
@@ -231,11 +232,13 @@ fn may_move(service: &Service, snapshot: &Snapshot) -> bool {
         && WAS_IN_EIP.iter().any(|reason| has_reason(service, *reason))
 }
 
-/// True if the Service gets no new address, leaves this one for another cause, or could not share the new one.
+/// True if the Service gets no new address, leaves this one for another cause, could not share the new one, or would
+/// get a second address of a family.
 fn has_obstacle(verdict: &Verdict, address: IpAddr) -> bool {
     let mut reasons = verdict.notes.iter().map(RefusalCause::reason);
     !verdict.unmet.is_empty()
-        || !verdict.addresses().any(|held| held == address)
+        || !verdict.holds(address)
+        || verdict.held_or_missing().any(|other| is_sibling(address, other))
         || verdict.outdated.contains(&address)
         || reasons.any(|reason| matches!(reason, Reason::PortConflict | Reason::SharingNotAllowed))
 }

@@ -122,7 +122,7 @@ pub(crate) fn sharing_state(
 
     let mut others = OtherHolders::default();
     for other in taken.holders_to_compare(address, service) {
-        if !has_in_status(other, address) {
+        if !other.has_in_status(address) {
             others.pending.get_or_insert(other);
             continue;
         }
@@ -210,10 +210,6 @@ fn must_release(service: &Service, other: &Service, address: IpAddr, clash: Opti
         && has_reason_assigned(other)
         && !may_share
         && other.compare_allocation_time(service) == Ordering::Less
-}
-
-fn has_in_status(service: &Service, address: IpAddr) -> bool {
-    service.addresses().any(|held| held == address)
 }
 
 /// True if `a` comes before `b` on a shared address. The Service with the reason `Assigned` comes first, so that the

@@ -20,7 +20,7 @@ use crate::requested::wanted_families;
 use crate::verdict::Verdict;
 
 /// The plan, and the search for an address of each family of one Service. No search if the Service is not ours or does
-/// not exist.
+/// not exist. If the Service had several addresses of a family, each one that it seeks again has its own search.
 #[must_use]
 pub fn trace(snapshot: &Snapshot, overlay: &Overlay, id: &ServiceId) -> (Plan, Vec<AddressSearch>) {
     let mut trace = Trace { id, settled: BTreeMap::new(), idle: BTreeMap::new() };
@@ -30,7 +30,7 @@ pub fn trace(snapshot: &Snapshot, overlay: &Overlay, id: &ServiceId) -> (Plan, V
     };
 
     let families = if verdict.ours.is_ok() { wanted_families(service) } else { &[] };
-    let searches = families.iter().map(|family| trace.take_search(*family, verdict)).collect();
+    let searches = families.iter().flat_map(|family| trace.take_searches(*family, verdict)).collect();
     (plan, searches)
 }
 
@@ -108,7 +108,8 @@ pub enum EipFinding {
 
 struct Trace<'s> {
     id: &'s ServiceId,
-    settled: BTreeMap<IpFamily, AddressSearch>,
+    /// The key has an address if the need only restores that address.
+    settled: BTreeMap<(IpFamily, Option<IpAddr>), AddressSearch>,
     /// The state of the Eips at the end, for families that need no address.
     idle: BTreeMap<IpFamily, Vec<EipReport>>,
 }
@@ -139,7 +140,8 @@ impl Observer for Trace<'_> {
         let lost = if is_lost { lost_address(allocation, service, need) } else { None };
 
         let outcome = Some(outcome.clone().map(|(address, _)| address));
-        self.settled.insert(need.family, AddressSearch { family: need.family, sought, lost, eips: reports, outcome });
+        let key = (need.family, need.remembered.filter(|_| need.only_restores));
+        self.settled.insert(key, AddressSearch { family: need.family, sought, lost, eips: reports, outcome });
     }
 
     fn on_end(&mut self, allocation: &mut Allocation<'_>) {
@@ -152,10 +154,11 @@ impl Observer for Trace<'_> {
 }
 
 impl Trace<'_> {
-    /// The recorded search. For a family that needed none, it shows which Eips have the held addresses.
-    fn take_search(&mut self, family: IpFamily, verdict: &Verdict) -> AddressSearch {
-        if let Some(search) = self.settled.remove(&family) {
-            return search;
+    /// The recorded searches. For a family that needed none, one search shows which Eips have the held addresses.
+    fn take_searches(&mut self, family: IpFamily, verdict: &Verdict) -> Vec<AddressSearch> {
+        let settled: Vec<_> = self.settled.values().filter(|search| search.family == family).cloned().collect();
+        if !settled.is_empty() {
+            return settled;
         }
 
         let mut eips = self.idle.remove(&family).unwrap_or_default();
@@ -166,7 +169,7 @@ impl Trace<'_> {
                 report.finding = EipFinding::Holds(held);
             }
         }
-        AddressSearch { family, sought: Sought::Nothing, lost: None, eips, outcome: None }
+        vec![AddressSearch { family, sought: Sought::Nothing, lost: None, eips, outcome: None }]
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ironlb_model::{Allocated, EipName, FamilyPolicy, IpFamily, Reason, Record, Service, ServiceId, ShortVec};
 
 use crate::cause::RefusalCause;
+use crate::keep::several::is_sibling;
 use crate::requested::wanted_families;
 use crate::selection::NotOurs;
 
@@ -69,6 +70,8 @@ pub struct Verdict {
     pub left_to_other_hosts: Vec<IpAddr>,
     /// Held addresses that ironlb replaces as soon as the Eip that the user names now has a free address.
     pub outdated: Vec<IpAddr>,
+    /// The addresses that the status has lost, of a family with several. The Service gets them back, now or later.
+    pub missing: Vec<IpAddr>,
     /// Why the Service does not get what it requests, the most important reason first.
     pub unmet: Vec<RefusalCause>,
     /// Notes on a Service that has what it requests. Their order decides [`Verdict::reason`], which speakers and later
@@ -95,6 +98,7 @@ impl Verdict {
             corrected: Vec::new(),
             left_to_other_hosts: Vec::new(),
             outdated: Vec::new(),
+            missing: Vec::new(),
             unmet: Vec::new(),
             notes: Vec::new(),
             advice: None,
@@ -124,6 +128,20 @@ impl Verdict {
 
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.vips.iter().map(|vip| vip.address)
+    }
+
+    pub(crate) fn holds(&self, address: IpAddr) -> bool {
+        self.addresses().any(|held| held == address)
+    }
+
+    pub(crate) fn held_or_missing(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        self.addresses().chain(self.missing.iter().copied().filter(|address| !self.holds(*address)))
+    }
+
+    /// The families of which the Service has several addresses, once for each of these addresses.
+    pub(crate) fn families_with_several(&self) -> impl Iterator<Item = IpFamily> + '_ {
+        let has_sibling = |address: &IpAddr| self.held_or_missing().any(|other| is_sibling(*address, other));
+        self.held_or_missing().filter(has_sibling).map(IpFamily::of)
     }
 
     /// The reason of the condition `ironlb.io/AddressAssigned`. The next plan reads it: only a Service with `Assigned`
@@ -177,23 +195,28 @@ impl Verdict {
             overridden = details.overridden.clone();
         }
 
-        Record { addresses, ignored_requests, overridden, unannounced, inherited: self.inherited(service) }
+        let inherited = self.inherited(service);
+        let mut record = Record { addresses, ignored_requests, overridden, unannounced, inherited };
+        record.limit_unannounced();
+        record
     }
 
-    /// One entry for each family: the address that the Service holds, or else the one that it may still get back.
+    /// The addresses that the Service holds, and those that it may still get back.
     fn allocations_to_record(&self, service: &Service) -> ShortVec<Allocated> {
-        let held = self.addresses().map(|ip| self.entry_for_held(ip, service));
+        // Until the Service has a vip, an address of another load balancer stays in `inherited`.
+        let held = self.held_or_missing().filter(|_| !self.vips.is_empty()).map(|ip| self.entry_for(ip, service));
 
         // An address that is only missing from the status can come back, unless ironlb itself takes it away.
         let families = wanted_families(service);
-        let may_return =
-            |old: &&Allocated| families.contains(&IpFamily::of(old.ip)) && !self.released.contains(&old.ip);
+        let may_return = |old: &&Allocated| {
+            let is_replaced = self.addresses().any(|held| is_sibling(held, old.ip));
+            families.contains(&IpFamily::of(old.ip)) && !self.released.contains(&old.ip) && !is_replaced
+        };
         let recorded = service.record.addresses.iter().filter(may_return).cloned();
 
-        // The first entry of each family wins, so a held address replaces a recorded one.
         let mut entries = ShortVec::<Allocated>::new();
         for entry in held.chain(recorded) {
-            if entries.iter().all(|other| IpFamily::of(other.ip) != IpFamily::of(entry.ip)) {
+            if entries.len() < Record::MAX_ADDRESSES && entries.iter().all(|other| other.ip != entry.ip) {
                 entries.push(entry);
             }
         }
@@ -201,10 +224,10 @@ impl Verdict {
     }
 
     /// Records the Eip that the Service names now. But an address that waits to move to that Eip keeps its old entry,
-    /// because only the old name shows that the move is still due.
-    fn entry_for_held(&self, ip: IpAddr, service: &Service) -> Allocated {
+    /// because only the old name shows that the move is still due. So does a missing address.
+    fn entry_for(&self, ip: IpAddr, service: &Service) -> Allocated {
         match service.record.addresses.iter().find(|old| old.ip == ip) {
-            Some(old) if self.outdated.contains(&ip) => old.clone(),
+            Some(old) if self.outdated.contains(&ip) || !self.holds(ip) => old.clone(),
             _ => Allocated { ip, requested_eip: service.wanted_eip.clone() },
         }
     }
@@ -218,7 +241,14 @@ impl Verdict {
         match self.unmet.first() {
             Some(RefusalCause::HeldByOther { by: Some(_), .. }) => {
                 let first_of = |family| service.addresses().find(|address| IpFamily::of(*address) == family);
-                IpFamily::ALL.into_iter().filter_map(first_of).collect()
+                // The first address of each family must fit, however many the other family has.
+                let mut inherited: Vec<IpAddr> = IpFamily::ALL.into_iter().filter_map(first_of).collect();
+                for address in service.addresses() {
+                    if inherited.len() < Record::MAX_ADDRESSES && !inherited.contains(&address) {
+                        inherited.push(address);
+                    }
+                }
+                inherited
             }
             _ => service.record.inherited.clone(),
         }

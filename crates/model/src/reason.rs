@@ -99,9 +99,9 @@ mod tests {
             ConnectionNotVerified ControllerNotReady CopiedFromEip \
             CrdMissing DefaultRouteMissing DeletionBlocked DiscardRouteMissing \
             DuplicateNeighbor DuplicateNodeAddress DuplicateRouterId EipExhausted EipNotFound EipOverlap \
-            EipUnavailable Established External ExternalIpConflict FieldIgnored Forbidden GatewayUnusable \
-            GracefulRestartDisabled InfrastructureAddress InterfaceDown InterfaceNotFound InvalidField \
-            IpForwardingDisabled KubeProxyDown KubeProxyRulesMissing \
+            EipUnavailable Established External ExternalIpConflict FieldIgnored Forbidden \
+            FurtherAddressNotServed GatewayUnusable GracefulRestartDisabled InfrastructureAddress InterfaceDown \
+            InterfaceNotFound InvalidField IpForwardingDisabled KubeProxyDown KubeProxyRulesMissing \
             Layer2 Layer2AndBgp MissingHelloKey MissingHellos MultipleResponders NftablesRulesMissing \
             NftablesRulesStuck NoArpReply \
             NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFreeAddress NoLocalEndpoint NoLongerAdmitted NoLongerSelected \

@@ -190,8 +190,8 @@ pub struct Service {
     pub eip_source: Option<RequestSource>,
     /// Annotation `protocol.openelb.kubesphere.io/v1alpha1`: the requested protocol, as in OpenELB 0.5 and before.
     pub wanted_protocol: Option<crate::Announcement>,
-    /// The requested addresses, at most one of each family. [An annotation](crate::Request) takes precedence over
-    /// `spec.loadBalancerIP`.
+    /// The requested addresses: one of each family at most, or several that the Service has or had.
+    /// [An annotation](crate::Request) takes precedence over `spec.loadBalancerIP`.
     pub requested: Vec<IpAddr>,
     /// The field with the request, even if the text cannot be read. `None` if the Service requests no address.
     pub request_source: Option<RequestSource>,
@@ -262,6 +262,12 @@ impl Service {
     #[must_use]
     pub fn has_address(&self) -> bool {
         self.addresses().next().is_some()
+    }
+
+    /// True if the status has this address.
+    #[must_use]
+    pub fn has_in_status(&self, address: IpAddr) -> bool {
+        self.addresses().any(|held| held == address)
     }
 
     /// The addresses that speakers announce: those from ironlb or OpenELB. Another load balancer announces its own.

@@ -2,6 +2,7 @@
 //!
 //! The text stays on users' objects and in their backups. So a later version may add fields, but must not change these.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ironlb_model::{Allocated, EipName, IpFamily, Record};
@@ -11,12 +12,9 @@ use serde::{Deserialize, Serialize};
 /// KiB. Chosen: the names of four Eips fit.
 pub(crate) const MAX_REQUEST: usize = 1024;
 
-/// A longer text is treated as no record, because each decision reads the record. Two requests fit, even if JSON
-/// escapes each byte with six.
-const MAX_TEXT: usize = 16 * MAX_REQUEST;
-
-/// ironlb reads this many unannounced addresses: the newest. Chosen: all tries in a row, in both families.
-const MAX_UNANNOUNCED: usize = 16;
+/// A longer text is treated as no record, because each decision reads the record. A request for each address fits, even
+/// if JSON escapes each byte with six.
+const MAX_TEXT: usize = 8 * Record::MAX_ADDRESSES * MAX_REQUEST;
 
 /// ironlb reads this many overridden values: all annotations for addresses and Eips, except the two that take
 /// precedence.
@@ -63,13 +61,16 @@ pub fn record(text: &str) -> Record {
     let addresses = read.addresses.into_iter().map(|Address { ip, requested_eip }| Allocated { ip, requested_eip });
     let addresses =
         addresses.filter(|one| one.requested_eip.as_ref().is_none_or(|eip| eip.as_str().len() <= MAX_REQUEST));
-    Record {
-        addresses: one_of_each_family(addresses, |allocated| allocated.ip).collect(),
-        ignored_requests: one_of_each_family(read.ignored_requests, |ip| *ip).collect(),
+    let mut record = Record {
+        addresses: first_distinct(addresses, |allocated| allocated.ip).collect(),
+        ignored_requests: one_of_each_family(read.ignored_requests),
         overridden: read.overridden.into_iter().take(MAX_OVERRIDDEN).collect(),
-        unannounced: read.unannounced.rchunks(MAX_UNANNOUNCED).next().unwrap_or_default().to_vec(),
-        inherited: one_of_each_family(read.inherited, |ip| *ip).collect(),
-    }
+        unannounced: read.unannounced,
+        inherited: first_distinct(read.inherited, |ip| *ip).collect(),
+    };
+    record.limit_unannounced();
+    record.unannounced.shrink_to_fit();
+    record
 }
 
 /// The value of the annotation.
@@ -81,9 +82,15 @@ pub fn record_text(record: &Record) -> String {
     serde_json::to_string(&Text { addresses, ignored_requests, overridden, unannounced, inherited }).unwrap_or_default()
 }
 
-fn one_of_each_family<T>(all: impl IntoIterator<Item = T>, ip: fn(&T) -> IpAddr) -> impl Iterator<Item = T> {
-    let mut families = std::collections::BTreeSet::new();
-    all.into_iter().filter(move |one| families.insert(IpFamily::of(ip(one))))
+fn first_distinct<T>(all: impl IntoIterator<Item = T>, ip: fn(&T) -> IpAddr) -> impl Iterator<Item = T> {
+    let mut seen = BTreeSet::new();
+    all.into_iter().filter(move |one| seen.insert(ip(one))).take(Record::MAX_ADDRESSES)
+}
+
+/// ironlb ignores no more requests than these, because a longer list is valid only if the Service has its addresses.
+fn one_of_each_family(all: Vec<IpAddr>) -> Vec<IpAddr> {
+    let mut families = BTreeSet::new();
+    all.into_iter().filter(|address| families.insert(IpFamily::of(*address))).collect()
 }
 
 #[cfg(test)]
@@ -105,8 +112,8 @@ mod tests {
     }
 
     #[test]
-    fn unknown_fields_and_further_addresses_of_a_family_are_skipped() {
-        let text = r#"{"later":1,"addresses":[{"ip":"192.0.2.7","later":{}},{"ip":"192.0.2.8"}]}"#;
+    fn unknown_fields_and_repeated_addresses_are_skipped() {
+        let text = r#"{"later":1,"addresses":[{"ip":"192.0.2.7","later":{}},{"ip":"192.0.2.7"}]}"#;
         assert_eq!(record(text), Record::of(["192.0.2.7".parse().unwrap()]));
     }
 
@@ -122,6 +129,30 @@ mod tests {
     fn only_the_newest_unannounced_addresses_are_read() {
         let unannounced: Vec<IpAddr> = (0..100).map(|last| [192, 0, 2, last].into()).collect();
         let read = record(&record_text(&Record { unannounced: unannounced.clone(), ..Record::default() }));
-        assert_eq!(read.unannounced, unannounced[100 - MAX_UNANNOUNCED..]);
+        assert_eq!(read.unannounced, unannounced[100 - 16..]);
+    }
+
+    #[test]
+    fn only_eight_addresses_are_read() {
+        let many: Vec<IpAddr> = (0..100).map(|last| [192, 0, 2, last].into()).collect();
+
+        let read = record(&record_text(&Record { inherited: many.clone(), ..Record::of(many.clone()) }));
+
+        assert_eq!(read, Record { inherited: many[..8].to_vec(), ..Record::of(many[..8].to_vec()) });
+    }
+
+    #[test]
+    fn longest_record_is_read_back_whole() {
+        let long = |count| (0..count).map(|last| IpAddr::from((u128::MAX - last).to_be_bytes()));
+        let requested_eip = Some(EipName::from("\u{1}".repeat(MAX_REQUEST).as_str()));
+        let written = Record {
+            addresses: long(8).map(|ip| Allocated { ip, requested_eip: requested_eip.clone() }).collect(),
+            ignored_requests: long(1).chain([IpAddr::from([192, 0, 2, 100])]).collect(),
+            overridden: vec!["a".repeat(253); MAX_OVERRIDDEN],
+            unannounced: long(16).collect(),
+            inherited: long(8).collect(),
+        };
+
+        assert_eq!(record(&record_text(&written)), written);
     }
 }

@@ -97,6 +97,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     if read.record.is_empty() {
         let is_withheld = is_withheld_for_conflict(&read);
         read.record.unannounced = read.addresses().filter(|address| is_withheld || read.hides(*address)).collect();
+        read.record.limit_unannounced();
     }
 
     report_unknown_annotation(meta, &mut problems);

@@ -1,10 +1,11 @@
 //! Random clusters, for properties.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ironlb_model::{
-    ADDRESS_ASSIGNED, AddressRange, Condition, ConditionStatus, Eip, FamilyPolicy, IngressAddress, IpFamily, OptIn,
-    Pool, Reservation, Reservee, Service, Sharing, Snapshot, TrafficPolicy, WallTime,
+    ADDRESS_ASSIGNED, AddressRange, Allocated, Condition, ConditionStatus, Eip, FamilyPolicy, IngressAddress, IpFamily,
+    OptIn, Pool, Reservation, Reservee, Service, Sharing, Snapshot, TrafficPolicy, WallTime,
 };
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -57,8 +58,9 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
     );
     let has = (prop::option::weighted(0.4, any_address()), prop::bool::weighted(0.5), 80_u16..83);
     let key = prop::option::weighted(0.25, prop::sample::select(vec!["dns", "mail"]));
-    (who, wants, has, key).prop_map(
-        move |((ours, deleting, created, namespace), wants, (held, has_condition, port), key)| {
+    let further = prop::option::weighted(0.2, (prop::collection::btree_set(any_address(), 1..4), any::<bool>()));
+    (who, wants, has, key, further).prop_map(
+        move |((ours, deleting, created, namespace), wants, (held, has_condition, port), key, further)| {
             let (requested, named, remembered, local, stack) = wants;
             let plain = service(&format!("{namespace}/s{index}")).created(created).ports(&[port]);
             key.into_iter().fold(plain, Service::key).with(|s| {
@@ -77,6 +79,9 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
                     _ => (vec![IpFamily::V4].into(), FamilyPolicy::SingleStack),
                 };
                 s.ingress.extend(held.map(IngressAddress::Ip));
+                if let Some((further, is_listed)) = further {
+                    add_further_addresses(s, &further, is_listed);
+                }
                 if has_condition && held.is_some() {
                     let reason = if s.requested.is_empty() { "Assigned" } else { "Shared" };
                     s.conditions = vec![assigned(reason)];
@@ -85,6 +90,23 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
             })
         },
     )
+}
+
+/// Adds addresses from another load balancer to the status and the record, if the Service has them.
+fn add_further_addresses(service: &mut Service, further: &BTreeSet<IpAddr>, is_listed: bool) {
+    for &ip in further {
+        if service.has_address() && !service.has_in_status(ip) {
+            service.ingress.push(IngressAddress::Ip(ip));
+        }
+        if !service.record.is_empty() && service.record.allocated().all(|recorded| recorded != ip) {
+            service.record.addresses.push(Allocated { ip, requested_eip: None });
+        }
+    }
+    if is_listed && service.has_address() {
+        service.requested = service.addresses().collect();
+    } else if is_listed {
+        service.requested = service.record.allocated().collect();
+    }
 }
 
 fn assigned(reason: &str) -> Condition {

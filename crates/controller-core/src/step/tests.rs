@@ -8,6 +8,7 @@ mod lagging;
 mod node_addresses;
 mod restore;
 mod settings;
+mod several_addresses;
 mod undone;
 mod withheld;
 

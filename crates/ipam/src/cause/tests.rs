@@ -62,10 +62,13 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::RequestsSwapped { .. } => 47,
         RefusalCause::ExternalIpWithSourceRanges { .. } => 48,
         RefusalCause::CalicoRequest { .. } => 49,
+        RefusalCause::UnservedWithoutEip { .. } => 52,
+        RefusalCause::UnservedOverLimit { .. } => 53,
+        RefusalCause::NoRoomForFamily { .. } => 54,
     }
 }
 
-const COUNT: usize = 52;
+const COUNT: usize = 55;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -159,6 +162,9 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::ExternalIpNotAnnounced { address, eip: eip() },
         RefusalCause::ExternalIpWithSourceRanges { address },
         RefusalCause::CalicoRequest { address },
+        RefusalCause::UnservedWithoutEip { addresses: vec![address] },
+        RefusalCause::UnservedOverLimit { addresses: vec![address] },
+        RefusalCause::NoRoomForFamily { family },
         RefusalCause::RequestIgnored { by: RequestSource::Annotation(0), requested: vec![address] },
         RefusalCause::RequestsDisagree { counts: RequestSource::Annotation(0), ignored: RequestSource::LoadBalancerIp },
         RefusalCause::SecondFamilyMissing {

@@ -197,7 +197,8 @@ fn status_from_another_load_balancer_is_not_adopted() {
         let ours = two_nodes(std::slice::from_ref(&pool), &[service("n/s").holds(written)]);
         let plan = planned(&ours);
         assert_eq!(vips(&plan, "n/s"), ips(&[]), "{written:?}");
-        assert_eq!(reasons(&plan, "n/s"), ["HeldByOther"], "{written:?}");
+        let causes = if written.len() == 1 { &["HeldByOther"][..] } else { &["HeldByOther", "UnservedWithoutEip"] };
+        assert_eq!(reasons(&plan, "n/s"), causes, "{written:?}");
         assert!(plan.services[0].verdict.unmet[0].to_string().contains(written[0]));
 
         // When the Service is no longer ours, the addresses of the other load balancer stay.

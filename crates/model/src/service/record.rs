@@ -4,14 +4,14 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{EipName, ShortVec};
+use crate::{EipName, IpFamily, ShortVec};
 
 /// The facts about a Service that must outlast its status, for example in a backup.
 ///
 /// The owner of the Service can edit the annotation. So the record gives no permission that a request would not give.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Record {
-    /// The addresses that the Service holds, or held before its status was lost. At most one of each family.
+    /// The addresses that the Service holds, or held before its status was lost. At most [`Self::MAX_ADDRESSES`].
     pub addresses: ShortVec<Allocated>,
     /// Requests in an annotation that must not replace `addresses`. The Service had the annotation and another
     /// address before ironlb served it.
@@ -29,7 +29,7 @@ pub struct Record {
     /// - `translate` restores the list if the annotation is lost during a conflict (`is_withheld_for_conflict`).
     pub unannounced: Vec<IpAddr>,
     /// The addresses that another load balancer gave the Service. Its controller may clear the status while it is
-    /// removed.
+    /// removed. At most [`Self::MAX_ADDRESSES`].
     pub inherited: Vec<IpAddr>,
 }
 
@@ -44,6 +44,18 @@ pub struct Allocated {
 }
 
 impl Record {
+    /// ironlb serves this many addresses of a Service, in both families together. Chosen: their entries fit into the 32
+    /// KiB of the message of `ironlb.io/RouteRestrictions`, and a tenant can get as many by editing the record.
+    pub const MAX_ADDRESSES: usize = 8;
+
+    /// Chosen: all tries in a row, in both families.
+    const MAX_UNANNOUNCED: usize = 16;
+
+    /// Removes the oldest unannounced addresses above their limit.
+    pub fn limit_unannounced(&mut self) {
+        self.unannounced.drain(..self.unannounced.len().saturating_sub(Self::MAX_UNANNOUNCED));
+    }
+
     /// The record of a Service that got these addresses and named no Eip.
     pub fn of(addresses: impl IntoIterator<Item = IpAddr>) -> Self {
         let addresses = addresses.into_iter().map(|ip| Allocated { ip, requested_eip: None }).collect();
@@ -58,6 +70,14 @@ impl Record {
     /// The addresses that ironlb allocated, then those of another load balancer.
     pub fn all(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.allocated().chain(self.inherited.iter().copied())
+    }
+
+    /// The addresses of this family that ironlb allocated, or else those of another load balancer.
+    pub fn former(&self, family: IpFamily) -> impl Iterator<Item = IpAddr> + '_ {
+        let is_of_family = move |address: &IpAddr| IpFamily::of(*address) == family;
+        let has_own = self.allocated().any(|address| is_of_family(&address));
+        let inherited = if has_own { &[] } else { self.inherited.as_slice() };
+        self.allocated().chain(inherited.iter().copied()).filter(is_of_family)
     }
 
     /// True if the Service needs no annotation.

@@ -87,9 +87,9 @@ fn is_first_a_copy(all: &[Written<'_>], request: Request, record: &Record) -> bo
 /// True if `other` requests nothing beyond `winner`.
 fn agree(request: Request, winner: &str, other: &str) -> bool {
     if request == Request::Addresses
-        && let (Ok(winner), Ok(other)) = (requested::parse(winner), requested::parse(other))
+        && let (Ok(winner), Ok(other)) = (requested::parse_list(winner), requested::parse_list(other))
     {
-        // `spec.loadBalancerIP` has room for only one of two addresses.
+        // `spec.loadBalancerIP` has room for only one address.
         return other.iter().all(|address| winner.contains(address));
     }
     other.is_empty() || winner == other
@@ -133,7 +133,7 @@ fn read_addresses(
     let Some((source, text)) = pick_winner(&all, Request::Addresses, details) else { return };
 
     service.request_source = Some(source);
-    match requested::parse(text) {
+    match requested::parse(text, &held_or_recorded(service)) {
         Ok(requested) => service.requested = requested,
         Err(message) => {
             problems.report_invalid(&field(source), format!("invalid address request: {message}"));
@@ -141,7 +141,7 @@ fn read_addresses(
         }
     }
 
-    let spec_address = in_spec.and_then(|(_, text)| requested::parse(text).ok()?.first().copied());
+    let spec_address = in_spec.and_then(|(_, text)| requested::parse(text, &[]).ok()?.first().copied());
     // Two rules keep the address of a migrated Service: one for the annotations of other load balancers, and one for
     // OpenELB's. Both apply to ironlb's annotation, because it can replace either kind.
     if !source.is_read_by_openelb() {
@@ -204,9 +204,13 @@ fn is_ignored(requested: IpAddr, service: &Service) -> bool {
     service.record.ignored_requests.contains(&requested)
 }
 
+/// The record counts, because a Service whose status was lost gets its addresses back.
+fn held_or_recorded(service: &Service) -> Vec<IpAddr> {
+    service.addresses().chain(service.record.all()).collect()
+}
+
 fn would_replace(requested: IpAddr, service: &Service) -> bool {
-    // A Service whose status was lost gets its addresses back.
-    let had: Vec<IpAddr> = service.addresses().chain(service.record.all()).collect();
+    let had = held_or_recorded(service);
     had.iter().any(|held| IpFamily::of(*held) == IpFamily::of(requested)) && !had.contains(&requested)
 }
 
@@ -325,6 +329,8 @@ mod tests {
             (json!({METALLB: "10.0.0.3", RECORD: IGNORING}), None, &["10.0.0.1"], "10.0.0.3"),
             (json!({METALLB: "10.0.0.2", RECORD: PLAIN}), None, &["10.0.0.1"], "10.0.0.2"),
             (json!({OPENELB: "10.0.0.2"}), None, &["10.0.0.1"], "10.0.0.2"),
+            (json!({METALLB: "10.0.0.1,10.0.0.2"}), Some("10.0.0.1"), &["10.0.0.1", "10.0.0.2"], "10.0.0.1 10.0.0.2"),
+            (json!({METALLB: "10.0.0.3,10.0.0.4"}), None, &["10.0.0.1", "10.0.0.2"], ""),
         ] {
             assert_eq!(summary(&service(&annotations, in_spec, holds)), wanted, "{annotations}");
         }

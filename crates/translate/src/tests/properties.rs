@@ -119,9 +119,9 @@ proptest! {
 
     #[test]
     fn requested_addresses_are_read_back_from_their_canonical_text(text in text()) {
-        if let Ok(addresses) = requested::parse(&text) {
+        if let Ok(addresses) = requested::parse(&text, &[]) {
             let canonical = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-            prop_assert_eq!(requested::parse(&canonical), Ok(addresses.clone()));
+            prop_assert_eq!(requested::parse(&canonical, &[]), Ok(addresses.clone()));
         }
     }
 }

@@ -20,6 +20,8 @@ use simulation::{Simulation, id};
 enum Op {
     /// The user creates a Service, if it does not exist.
     Create { index: u8, requested: Option<u8>, port: u16 },
+    /// A Service comes from another load balancer with two addresses. It must be the first, so that they are free.
+    Arrive { index: u8 },
     /// The user deletes the Service.
     Delete { index: u8 },
     /// The user changes the request of the Service.
@@ -93,6 +95,7 @@ fn any_op() -> impl Strategy<Value = Op> {
     let requested = || prop::option::weighted(0.4, 1_u8..4);
     prop_oneof![
         6 => (index(), requested(), 80_u16..82).prop_map(|(index, requested, port)| Op::Create { index, requested, port }),
+        2 => index().prop_map(|index| Op::Arrive { index }),
         2 => index().prop_map(|index| Op::Delete { index }),
         2 => (index(), requested()).prop_map(|(index, requested)| Op::Request { index, requested }),
         1 => (index(), any::<bool>()).prop_map(|(index, is_in)| Op::OptIn { index, is_in }),

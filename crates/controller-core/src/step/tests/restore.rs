@@ -17,12 +17,16 @@ const SERVICES: &[&str] = &["n/a", "n/b", "n/c", "n/d", "m/e"];
 const EIPS: &[&str] = &["dual", "four"];
 /// The last address is in no Eip.
 const REQUESTS: &[&str] = &["10.0.0.1", "10.0.0.3", "10.0.1.1", "fd00::1", "10.9.9.9"];
+/// None of them can be reserved.
+const ARRIVING: &[&str] = &["10.0.0.1", "10.0.0.2", "10.0.1.1", "10.0.1.2"];
 
 /// A change by a user.
 #[derive(Debug, Clone)]
 enum Edit {
     /// Creates a Service, or changes the requests and the ports of the one with this name.
     Apply(Box<Service>),
+    /// Creates a Service with these addresses from another load balancer, unless its name or an address is in use.
+    Arrive(Box<Service>, Vec<&'static str>),
     Delete(&'static str),
     /// Disables an Eip, or enables it again.
     Toggle(&'static str),
@@ -79,6 +83,7 @@ fn any_history() -> impl Strategy<Value = History> {
     let four = any_eip("four", "10.0.1.1-10.0.1.3", "10.0.1.3");
     let edit = prop_oneof![
         8 => any_service().prop_map(|one| Edit::Apply(Box::new(one))),
+        3 => (any_service(), subsequence(ARRIVING, 2..4)).prop_map(|(one, held)| Edit::Arrive(Box::new(one), held)),
         1 => select(SERVICES).prop_map(Edit::Delete),
         1 => select(EIPS).prop_map(Edit::Toggle),
     ];
@@ -112,6 +117,12 @@ fn cluster_after(history: &History) -> Snapshot {
                 let Service { requested, wanted_eip, details, ports, .. } = *new;
                 put(&mut cluster, Service { wanted_eip, requested, details, ports, ..old });
             }
+            Edit::Arrive(new, held) => {
+                let competes = |old: &Service| old.id == new.id || held.iter().any(|address| holds(old, ip(address)));
+                if fits_quotas(&cluster, &new, &held) && !cluster.services.values().any(|old| competes(old)) {
+                    put(&mut cluster, new.holds(&held));
+                }
+            }
             Edit::Delete(id) => drop(take(&mut cluster, id)),
             Edit::Toggle(name) => {
                 let eip = Arc::make_mut(cluster.eips.get_mut(&name.into()).unwrap());
@@ -121,6 +132,16 @@ fn cluster_after(history: &History) -> Snapshot {
         reconcile(&mut cluster);
     }
     cluster
+}
+
+/// True if the namespace has room for these addresses. Above its quota, it would not get them all back.
+fn fits_quotas(cluster: &Snapshot, new: &Service, held: &[&str]) -> bool {
+    let neighbors = cluster.services.values().filter(|old| old.id.namespace == new.id.namespace);
+    let all: Vec<IpAddr> = neighbors.flat_map(|old| old.addresses()).chain(ips(held)).collect();
+    cluster.eips.values().all(|eip| {
+        let used = all.iter().filter(|address| eip.spans(**address)).count();
+        eip.addresses_per_namespace.is_none_or(|limit| used as u64 <= limit)
+    })
 }
 
 fn holds(service: &Service, address: IpAddr) -> bool {

@@ -347,12 +347,38 @@ fn quotas_are_kept(planner: Planner, snapshot: &Snapshot) -> Result<(), String> 
     Ok(())
 }
 
+/// 12. A Service has several addresses of a family only if it had each of them before.
+fn no_second_address_is_allocated(planner: Planner, snapshot: &Snapshot) -> Result<(), String> {
+    for entry in planner(snapshot).services {
+        let (service, verdict) = (&entry.service, &entry.verdict);
+        let had = |address| service.has_in_status(address) || service.record.all().any(|old| old == address);
+        for new in verdict.addresses().filter(|address| !had(*address)) {
+            let of_family = verdict.addresses().filter(|other| IpFamily::of(*other) == IpFamily::of(new));
+            check(of_family.count() == 1, || format!("{} got {new} as a second address", service.id))?;
+        }
+    }
+    Ok(())
+}
+
+/// 13. The record has each address that ironlb serves, because speakers announce no other.
+fn each_vip_is_recorded(planner: Planner, snapshot: &Snapshot) -> Result<(), String> {
+    for entry in planner(snapshot).services {
+        let record = entry.verdict.record(&entry.service);
+        for vip in entry.verdict.addresses() {
+            check(record.allocated().any(|one| one == vip), || {
+                format!("{vip} of {} is not recorded", entry.service.id)
+            })?;
+        }
+    }
+    Ok(())
+}
+
 proptest! {
     #![proptest_config(Config { cases: 512, failure_persistence: None, ..Config::default() })]
 
     #[test]
     fn every_plan_keeps_the_rules(snapshot in any_snapshot()) {
-        let properties: [Property; 11] = [
+        let properties: [Property; 13] = [
             order_of_values_does_not_matter,
             sharing_follows_the_rules,
             new_addresses_are_in_an_eip,
@@ -364,6 +390,8 @@ proptest! {
             reservations_are_kept,
             reserved_address_goes_to_its_service,
             quotas_are_kept,
+            no_second_address_is_allocated,
+            each_vip_is_recorded,
         ];
         for (n, property) in properties.into_iter().enumerate() {
             prop_assert_eq!(property(real_planner, &snapshot), Ok(()), "property {} of the list", n);

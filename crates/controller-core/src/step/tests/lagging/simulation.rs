@@ -345,7 +345,12 @@ impl Simulation {
                     s.has_openelb_finalizer = *index == 0;
                 }));
             }
-            Op::Create { .. } => {}
+            Op::Arrive { index } if self.log.len() == 1 => {
+                self.store(service(&id(*index).to_string()).holds(&["10.0.0.1", "10.0.0.2"]));
+                // The first write takes the addresses over. Until then, they belong to the other load balancer.
+                self.settle()?;
+            }
+            Op::Create { .. } | Op::Arrive { .. } => {}
             Op::Delete { index } => {
                 if self.services.get(&id(*index)).is_some_and(|s| s.has_openelb_finalizer) {
                     self.change(*index, |s| s.deleting = true);
@@ -477,7 +482,7 @@ impl Simulation {
     fn check_statuses(&self) -> Result<(), String> {
         for (id, held) in &self.lost {
             let now: Vec<IpAddr> = self.services.get(id).map(|s| s.addresses().collect()).unwrap_or_default();
-            if now != *held {
+            if BTreeSet::from_iter(&now) != BTreeSet::from_iter(held) {
                 return Err(format!("{held:?} did not come back to {id}, which has {now:?}"));
             }
         }
@@ -500,7 +505,10 @@ impl Simulation {
             // Service that has lost its status, because nothing shows then whether its owner or the settings have
             // deselected it.
             let may_stay = vips.is_empty() && (is_ours || self.statusless.contains(&service.id));
-            if !may_stay && !service.record.allocated().eq(vips.iter().copied()) {
+            // One of several addresses stays recorded while the Service shows why it waits for that address.
+            let waits = service.condition(ADDRESS_ASSIGNED).is_some_and(|shown| shown.reason != "Assigned");
+            let recorded = service.record.allocated().take(if waits { vips.len() } else { usize::MAX });
+            if !may_stay && !recorded.eq(vips.iter().copied()) {
                 return Err(format!("{} holds {vips:?} and remembers {:?}", service.id, service.record.addresses));
             }
             for address in vips {

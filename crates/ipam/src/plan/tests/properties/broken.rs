@@ -135,6 +135,19 @@ fn changed_eips(snapshot: &Snapshot, change: fn(&mut Eip)) -> Plan {
     with_services_of(snapshot, real_planner(&changed))
 }
 
+/// Gives each Service so many more addresses.
+fn adding_addresses(snapshot: &Snapshot, count: u8) -> Plan {
+    let mut plan = planned(snapshot);
+    for entry in &mut plan.services {
+        let Some(first) = entry.verdict.vips.first().cloned() else { continue };
+        entry
+            .verdict
+            .vips
+            .extend((0..count).map(|last| crate::Vip { address: [10, 0, 9, last].into(), ..first.clone() }));
+    }
+    plan
+}
+
 #[test]
 fn each_property_finds_a_broken_planner() {
     assert!(finds_broken(order_of_values_does_not_matter, by_address_in_memory), "1");
@@ -148,4 +161,6 @@ fn each_property_finds_a_broken_planner() {
     assert!(finds_broken(reservations_are_kept, without_reservations), "9");
     assert!(finds_broken(reserved_address_goes_to_its_service, reserved_for_no_service), "10");
     assert!(finds_broken(quotas_are_kept, without_quotas), "11");
+    assert!(finds_broken(no_second_address_is_allocated, |snapshot| adding_addresses(snapshot, 1)), "12");
+    assert!(finds_broken(each_vip_is_recorded, |snapshot| adding_addresses(snapshot, 8)), "13");
 }
