@@ -123,8 +123,7 @@ fn query(args: &Args, default_namespace: &str) -> anyhow::Result<Query> {
 /// The Services whose status shows the address, also those of another load balancer. If there are none, the Services
 /// that request the address or have it in `externalIPs`.
 fn services_with(address: IpAddr, snapshot: &Snapshot) -> Vec<ServiceId> {
-    let all = snapshot.services.values();
-    let mut found: Vec<_> = all.filter(|service| service.addresses().any(|held| held == address)).collect();
+    let mut found: Vec<_> = snapshot.services.values().filter(|service| service.has_in_status(address)).collect();
     if found.is_empty() {
         found.extend(snapshot.services.values().filter(|service| service.asks_for(address)));
     }

@@ -42,8 +42,6 @@ fn would_hide(service: &Service, vip: &Vip, snapshot: &Snapshot) -> bool {
         AnnouncedServices::All => false,
         AnnouncedServices::Matching(selectors) => !selectors.iter().any(|selector| selector.matches(&service.labels)),
         // Not `is_new`, which is false while the write of a new address is in flight.
-        AnnouncedServices::Unreadable => {
-            service.hides(vip.address) || service.addresses().all(|held| held != vip.address)
-        }
+        AnnouncedServices::Unreadable => service.hides(vip.address) || !service.has_in_status(vip.address),
     }
 }
