@@ -477,8 +477,9 @@ reasons! {
             "Find the other host by its MAC address, and give it another address, or request another one for the \
              Service with the annotation `ironlb.io/addresses`. If the host is a node, look for `AddressOnInterface` \
              or `StrictArpDisabled` in the output of `ironlb doctor`.";
-        RebalanceSuggested: Warning, "An address is not on its preferred node or is on an excluded node, or one node \
-             answers for far more addresses than the others.",
+        RebalanceSuggested: Warning, "An address is not on its preferred node, or its node has the label \
+             `node.kubernetes.io/exclude-from-external-load-balancers`, or one node answers for far more addresses \
+             than the others.",
             "First fix the other findings about nodes, because an address can move to any node. Then run `kubectl \
              ironlb rebalance` to preview the moves, and add `--yes` to apply them.",
             "layer2.md#spread-the-addresses-again";
