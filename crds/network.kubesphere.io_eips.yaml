@@ -65,6 +65,76 @@ spec:
                   a range. ironlb does not announce such an address, so there is no failover. The Service can take over a port of
                   the node, such as SSH. Default: false.
                 type: boolean
+              announcedServiceSelectors:
+                description: |-
+                  An address is announced only while one of these selectors matches the labels of a Service that has the address.
+                  Other Services get and keep their addresses as usual. This is not a security boundary. Default: all Services.
+                items:
+                  description: >-
+                    A label selector is a label query over a set of resources. The result of
+                    matchLabels and matchExpressions are ANDed. An empty label selector matches all
+                    objects. A null label selector matches no objects.
+                  properties:
+                    matchExpressions:
+                      description: >-
+                        matchExpressions is a list of label selector requirements. The requirements are
+                        ANDed.
+                      items:
+                        anyOf:
+                        - properties:
+                            values:
+                              minItems: 1
+                          required:
+                          - values
+                        - properties:
+                            operator:
+                              enum:
+                              - Exists
+                              - DoesNotExist
+                          required:
+                          - operator
+                        description: >-
+                          A label selector requirement is a selector that contains values, a key, and an
+                          operator that relates the key and values.
+                        properties:
+                          key:
+                            description: key is the label key that the selector applies to.
+                            type: string
+                          operator:
+                            description: >-
+                              operator represents a key's relationship to a set of values. Valid operators
+                              are In, NotIn, Exists and DoesNotExist.
+                            enum:
+                            - In
+                            - NotIn
+                            - Exists
+                            - DoesNotExist
+                            type: string
+                          values:
+                            description: >-
+                              values is an array of string values. If the operator is In or NotIn, the values
+                              array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                              array must be empty. This array is replaced during a strategic merge patch.
+                            items:
+                              type: string
+                            type: array
+                        required:
+                        - key
+                        - operator
+                        type: object
+                      type: array
+                    matchLabels:
+                      additionalProperties:
+                        type: string
+                      description: >-
+                        matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                        matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                        "key", the operator is "In", and the values array contains only "value". The
+                        requirements are ANDed.
+                      type: object
+                  type: object
+                maxItems: 64
+                type: array
               autoAssign:
                 description: |-
                   If false, a Service gets an address only if it requests this Eip or one of its addresses, or has a reservation.
@@ -799,6 +869,76 @@ spec:
                   a range. ironlb does not announce such an address, so there is no failover. The Service can take over a port of
                   the node, such as SSH. Default: false.
                 type: boolean
+              announcedServiceSelectors:
+                description: |-
+                  An address is announced only while one of these selectors matches the labels of a Service that has the address.
+                  Other Services get and keep their addresses as usual. This is not a security boundary. Default: all Services.
+                items:
+                  description: >-
+                    A label selector is a label query over a set of resources. The result of
+                    matchLabels and matchExpressions are ANDed. An empty label selector matches all
+                    objects. A null label selector matches no objects.
+                  properties:
+                    matchExpressions:
+                      description: >-
+                        matchExpressions is a list of label selector requirements. The requirements are
+                        ANDed.
+                      items:
+                        anyOf:
+                        - properties:
+                            values:
+                              minItems: 1
+                          required:
+                          - values
+                        - properties:
+                            operator:
+                              enum:
+                              - Exists
+                              - DoesNotExist
+                          required:
+                          - operator
+                        description: >-
+                          A label selector requirement is a selector that contains values, a key, and an
+                          operator that relates the key and values.
+                        properties:
+                          key:
+                            description: key is the label key that the selector applies to.
+                            type: string
+                          operator:
+                            description: >-
+                              operator represents a key's relationship to a set of values. Valid operators
+                              are In, NotIn, Exists and DoesNotExist.
+                            enum:
+                            - In
+                            - NotIn
+                            - Exists
+                            - DoesNotExist
+                            type: string
+                          values:
+                            description: >-
+                              values is an array of string values. If the operator is In or NotIn, the values
+                              array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                              array must be empty. This array is replaced during a strategic merge patch.
+                            items:
+                              type: string
+                            type: array
+                        required:
+                        - key
+                        - operator
+                        type: object
+                      type: array
+                    matchLabels:
+                      additionalProperties:
+                        type: string
+                      description: >-
+                        matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                        matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                        "key", the operator is "In", and the values array contains only "value". The
+                        requirements are ANDed.
+                      type: object
+                  type: object
+                maxItems: 64
+                type: array
               autoAssign:
                 description: |-
                   If false, a Service gets an address only if it requests this Eip or one of its addresses, or has a reservation.
