@@ -9,7 +9,7 @@ use ironlb_model::{Eip, InterfaceChoice, TrafficPolicy};
 
 use self::Step::{Inject, Settle, Wait};
 use crate::cluster::Fault::{
-    self, Allocate, Cable, ControlPlane, MovePods, Path, Port, Power, ReplacePods, Share, Start, Terminate,
+    self, Allocate, ApiServer, Cable, ControlPlane, MovePods, Path, Port, Power, ReplacePods, Share, Start, Terminate,
 };
 use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Lan, gateway};
 use crate::random_faults::{Run, add_router};
@@ -243,36 +243,31 @@ fn a_node_that_has_missed_a_move_takes_the_offer_of_the_new_owner() {
     assert_promise_holds(|seed| with_two_lans(3, seed, &eips, &services), steps);
 }
 
-/// n1 has long been without its cluster link, and stops hearing n0. So it claims the vip, and n0 replaces it. Then n0
-/// loses its own cluster link, and offers the vip while the hellos of n1 are late.
+/// n1 has no API server, so it does not see that it loses its pod. When it stops hearing n0, it claims the vip, and n0
+/// replaces it. Then the pod moves to n1, and n0 offers the vip while the hellos of n1 are late.
 ///
 /// The bug: an offer ends only for a claim that is on time, and a hello with the same claims caused no comparison.
-/// Now both the hello after a pause and the new health of n1 cause one, and either is enough here.
+/// Any other change would end the offer too. So the faults come after n1 is stale, and well before its report expires.
 #[test]
 fn an_offer_ends_when_the_hellos_of_a_second_owner_are_on_time_again() {
     let vip = ip("192.168.9.0");
-    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![0, 2])];
-    let cluster = |seed| {
-        let mut cluster = with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services);
-        cluster.node_mut(2).has_front = false;
-        cluster
-    };
+    let eips = [eip("front", "192.168.9.0/30")];
+    let services = [Allocate(vip, TrafficPolicy::Local, vec![0, 1])];
 
     let steps = &[
         Settle(10_000),
-        Inject(Cable(1, CLUSTER, false)),
-        Wait(44_000),
+        Inject(ApiServer(1, false)),
+        Inject(MovePods(vip, vec![0])),
+        Wait(16_000),
         Inject(Path(FRONT, 0, 1, false)),
-        Wait(780),
-        Inject(Cable(0, CLUSTER, false)),
-        Wait(160),
-        Inject(Cable(1, CLUSTER, true)),
-        Wait(2420),
+        Wait(700),
+        Inject(MovePods(vip, vec![1])),
+        Wait(2000),
         Inject(Path(FRONT, 0, 1, true)),
         Settle(10_000),
     ];
 
-    assert_promise_holds(cluster, steps);
+    assert_promise_holds(|seed| with_two_lans(2, seed, &eips, &services), steps);
 }
 
 /// n2 runs for a moment just before n1 starts. Only n1 has a pod.
