@@ -36,7 +36,9 @@ enum Event {
 }
 
 impl State {
-    /// `heard_at` is when the present silence of the LAN began.
+    /// The next state. Only `HostHeard` leads to `Finished`, so a node that is cut off suspects no other node.
+    ///
+    /// `heard_at` is when the present silence of the LAN began, so `heard_at >= began` shows a frame since the first probe.
     fn after(self, event: Event, now: AwakeTime, heard_at: AwakeTime) -> Self {
         let with_probe = |series: Series| series.with_probe(now + KERNEL_PROBE_INTERVAL);
         match (self, event) {

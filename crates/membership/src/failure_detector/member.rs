@@ -265,6 +265,7 @@ impl Member {
         let is_suspected = observation.kind.is_suspicion() && observation.sequence >= self.state_version;
         if is_suspected {
             self.liveness.hear_suspicion(awake, witness);
+            // The witness has already heard the quoted hello, so a replay of it must not end the suspicion.
             self.replays.old_up_to = self.replays.old_up_to.max(observation.sequence);
         }
         is_suspected

@@ -187,6 +187,8 @@ impl OwnLink {
         self.hosts.get(&address).copied().unwrap_or_default()
     }
 
+    /// Finds the link doubtful if each host has missed a probe, and lossy if each has missed [`MISSES_FOR_LOSSY`].
+    ///
     /// The host with the fewest missed probes decides, because the others may have bad links of their own.
     fn judge(&mut self, hosts: &[Host], now: AwakeTime) {
         if hosts.iter().any(|host| host.answers_in_a_row >= ANSWERS_TO_CLEAR) {
@@ -207,6 +209,7 @@ impl OwnLink {
         }
         if fewest >= MISSES_FOR_LOSSY {
             self.lossy_until = Some(now + LOSSY_FOR);
+            // Old misses still count, but the node hands over only while the losses go on.
             self.hands_over_until = self.missed_at.map(|at| at + HAND_OVER_WINDOW).filter(|until| *until > now);
         }
     }
