@@ -41,6 +41,7 @@ struct Cli {
 }
 
 #[derive(Debug, Subcommand)]
+#[cfg_attr(target_os = "linux", expect(clippy::large_enum_variant, reason = "a process has one command"))]
 enum Command {
     #[cfg(target_os = "linux")]
     #[command(flatten)]

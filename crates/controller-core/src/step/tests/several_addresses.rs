@@ -76,7 +76,7 @@ impl Cluster {
 
         let mut now = snapshot(&self.eips, &[self.others.clone(), vec![web]].concat());
         now.settings.service_selection = ServiceSelection::All;
-        now.other_load_balancers = self.other_load_balancers.iter().cloned().collect();
+        now.other_load_balancers = self.other_load_balancers.to_vec();
         now
     }
 
