@@ -13,6 +13,9 @@ use crate::site;
 const AT_ONCE: u64 = 6_000;
 /// A single witness that is not heard waits for 11 s.
 const UNHEARD: u64 = 12_000;
+/// Such a witness still counts the failed node as a candidate. So it may be only the last resort for a shared vip, and
+/// waits 2 s more.
+const UNHEARD_AND_SHARED: u64 = UNHEARD + 2_000;
 /// An owner finds that its link is lossy.
 const LOSSY: u64 = 30_000;
 /// A speaker notices that it has no API server.
@@ -48,9 +51,9 @@ pub(crate) struct Past {
     pub(crate) had_api_outage: bool,
     /// A node lacked kube-proxy's table.
     pub(crate) had_lost_table: bool,
-    /// For each LAN, only for 12 s: a node could not send. As a single witness, it waits for the broadcasts of the
-    /// others.
-    pub(crate) had_mute_node: [bool; 2],
+    /// For each LAN: the milliseconds since a node could not send. As a single witness, it waits for the broadcasts of
+    /// the others.
+    pub(crate) since_mute_node: [Option<u64>; 2],
     /// The number of nodes whose links have lost frames. Three minutes without any loss reset it.
     pub(crate) bad_links: usize,
 }
@@ -212,10 +215,12 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
         let has_old_objects = cluster.all().any(is_behind);
+        let unheard = if later_service(cluster, vip).is_some() { UNHEARD_AND_SHARED } else { UNHEARD };
+        let had_mute_node = past.since_mute_node[lan].is_some_and(|since| since < unheard);
         let limit = if has_old_objects {
             CUT_OFF
-        } else if past.had_mute_node[lan] || cluster.all().any(|node| cluster.lan(lan).is_lossy(node)) {
-            UNHEARD
+        } else if had_mute_node || cluster.all().any(|node| cluster.lan(lan).is_lossy(node)) {
+            unheard
         } else {
             AT_ONCE
         };

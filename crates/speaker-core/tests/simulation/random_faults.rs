@@ -261,7 +261,7 @@ impl Run {
                 had_old_objects: is_recent(self.old_objects_at),
                 had_api_outage: is_recent(self.outage_at),
                 had_lost_table: is_recent(self.lost_table_at),
-                had_mute_node: self.unmuted_at.map(|at| at.is_some_and(|at| now - at < 12_000)),
+                since_mute_node: self.unmuted_at.map(|at| Some(now - at?)),
                 bad_links: self.lost_frames_at.len(),
             };
 

@@ -294,3 +294,20 @@ fn a_new_speaker_does_not_wait_for_one_that_has_just_left() {
         assert_eq!(Vec::from_iter(cluster.answering(FRONT, vip)), [1], "seed {seed}");
     }
 }
+
+/// Two waits add up, as `docs/design/combined-failures.md` says: n0 wakes up as an unheard witness, and it is only the
+/// last resort for the shared vip, because n1 still counts as a candidate.
+#[test]
+fn an_unheard_witness_takes_a_shared_vip_as_the_last_resort() {
+    let steps = [
+        Settle(4_000),
+        Inject(Fault::Stop(0, true)),
+        Settle(60_000),
+        Inject(Fault::Stop(1, true)),
+        Wait(1_000),
+        Inject(Fault::Stop(0, false)),
+        Settle(20_000),
+    ];
+
+    assert_promise_holds(two_nodes_with_shared_vip, &steps);
+}
