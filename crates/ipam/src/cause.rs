@@ -495,8 +495,8 @@ impl fmt::Display for RefusalCause {
             Self::HeldByOther { service, address, by: None } => write!(
                 f,
                 "the status lists {address}, which ironlb did not allocate and no Eip can allocate; to keep it, add it \
-                 to an Eip (the address of a node also needs spec.allowNodeAddresses); to get a new address after the \
-                 other load balancer is gone, run `{}`",
+                 to an Eip (the address of a node also needs spec.allowNodeAddresses); to release all addresses in \
+                 the status and get a new one, after the other load balancer is gone, run `{}`",
                 cleanup_command(service)
             ),
             Self::OtherLoadBalancer { other, class } => {

@@ -49,7 +49,7 @@ impl Draft<'_> {
     pub(super) fn adjust_needs_to_several(&mut self, view: &View<'_>) {
         for family in wanted_families(self.service) {
             let remembered = self.recorded_addresses(*family, view);
-            if remembered.len() > 1 {
+            if remembered.len() > 1 && !self.has_address_of_other(*family, view) {
                 self.restore_each(*family, &remembered);
             }
         }
@@ -61,6 +61,13 @@ impl Draft<'_> {
                 need.outcome.get_or_insert(Err(RefusalCause::NoRoomForFamily { family: need.family }));
             }
         }
+    }
+
+    /// True if the status has an address that ironlb leaves to another load balancer. It counts toward no quota, so a
+    /// tenant could collect such addresses by editing the record again and again.
+    fn has_address_of_other(&self, family: IpFamily, view: &View<'_>) -> bool {
+        let mut of_family = self.service.addresses().filter(|address| IpFamily::of(*address) == family);
+        of_family.any(|address| !self.verdict.holds(address)) && view.snapshot.also_served_by(self.service).is_some()
     }
 
     fn restore_each(&mut self, family: IpFamily, remembered: &[IpAddr]) {
@@ -80,19 +87,18 @@ impl Draft<'_> {
         }
     }
 
-    /// Notes the addresses that the status has beside another of their family, and that ironlb does not serve.
+    /// Notes the addresses that ironlb does not serve, if the status has several of one family.
     pub(super) fn add_notes_on_unserved(&mut self, view: &View<'_>) {
         let service = self.service;
-        if service.ingress.len() < 2 || view.snapshot.also_served_by(service).is_some() {
+        let has_several = service.addresses().any(|one| service.addresses().any(|other| is_sibling(one, other)));
+        if !has_several || view.snapshot.also_served_by(service).is_some() {
             return;
         }
 
         let is_decided = |address| self.verdict.released.contains(&address) || self.verdict.holds(address);
-        let is_one_of_several = |address| service.addresses().any(|other| is_sibling(address, other));
         let unserved = service.addresses().filter(|address| !is_decided(*address));
-        let (over_limit, mut without_eip): (Vec<IpAddr>, Vec<IpAddr>) =
+        let (over_limit, without_eip): (Vec<IpAddr>, Vec<IpAddr>) =
             unserved.partition(|address| is_held(service, *address, view.snapshot, view.pools));
-        without_eip.retain(|address| is_one_of_several(*address));
 
         if !without_eip.is_empty() {
             self.verdict.notes.push(RefusalCause::UnservedWithoutEip { addresses: without_eip });

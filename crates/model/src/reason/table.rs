@@ -414,7 +414,7 @@ reasons! {
             "To move the Service, run the command in its message. If clients need the old address, add it to an Eip \
              again, and do not exclude it.",
             "eip.md#change-the-range";
-        FurtherAddressNotServed: Error, "The Service came with several addresses of one IP family, and ironlb does \
+        FurtherAddressNotServed: Error, "The Service has several addresses of one IP family, and ironlb does \
              not serve all of its addresses, because one is in no Eip or there are more than eight.",
             "Add the address to an Eip, or release the addresses that clients do not need.",
             "services.md#several-addresses-of-one-ip-family";

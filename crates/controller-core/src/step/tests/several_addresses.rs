@@ -310,6 +310,32 @@ fn forged_record_gets_eight_addresses_at_most_and_keeps_the_quota() {
 }
 
 #[test]
+fn tenant_cannot_collect_addresses_beside_another_load_balancer() {
+    let mut cluster = Cluster::serving(&[FREE]);
+    let object = "DaemonSet kube-system/cilium".to_owned();
+    cluster.other_load_balancers.push(OtherLoadBalancer { product: Product::Cilium, object, serves_classless: true });
+    cluster.eips = vec![eip_a().quota(2)];
+
+    for next in NINE {
+        cluster.web.record = record(&[FREE, next]);
+        cluster.reconcile();
+    }
+
+    assert_eq!(cluster.web.addresses().count(), 2);
+}
+
+#[test]
+fn only_address_of_the_other_family_is_reported_if_no_eip_has_it() {
+    let mut cluster = Cluster::arriving(&[A, B, "fd00::1"]);
+    cluster.web = cluster.web.dual(FamilyPolicy::PreferDualStack);
+
+    cluster.reconcile();
+
+    assert_eq!(cluster.assigned().reason, "FurtherAddressNotServed");
+    cluster.assert_says("no Eip can allocate fd00::1");
+}
+
+#[test]
 fn outdated_record_with_one_address_adds_none() {
     let mut cluster = Cluster::serving(&[A]);
     cluster.web.record = record(&[B]);
