@@ -413,8 +413,7 @@ fn show_comparison(rows: &[Row], sections: &[Section], phase: Phase, screen: &mu
     screen.line(Tone::Plain, "");
     screen.table(&table);
 
-    let count = |severity| rows.iter().filter(|row| row.severity == severity).count();
-    let mut bad = count(Severity::Error);
+    let mut bad = rows.iter().filter(|row| row.severity == Severity::Error).count();
     for (heading, lines) in sections {
         screen.section(heading, lines.iter().map(|(severity, text)| (Tone::of(*severity), text.clone())));
         bad += lines.iter().filter(|(severity, _)| *severity == Severity::Error).count();
@@ -428,12 +427,13 @@ fn show_comparison(rows: &[Row], sections: &[Section], phase: Phase, screen: &mu
     let all = counted(rows.len(), "Service");
     let problems = counted(bad, "problem");
     let gaining = rows.iter().filter(|row| row.gain.is_some()).count();
+    let announced = rows.iter().filter(|row| row.severity == Severity::Info && !row.is_hidden).count();
     let summary = match (bad, phase) {
         (0, Phase::Before) if gaining > 0 => {
             format!("Checked {all}: no address is lost, and {} will gain one.", counted(gaining, "Service"))
         }
         (0, Phase::Before) => format!("Checked {all}: addresses and address sharing will not change."),
-        (0, Phase::After) => format!("Checked {all}: no address has changed. Announced: {}.", count(Severity::Info)),
+        (0, Phase::After) => format!("Checked {all}: no address has changed. Announced: {announced}."),
         (_, Phase::Before) => format!("Checked {all}: fix {problems} before you stop MetalLB."),
         (_, Phase::After) => format!("Checked {all}: fix {problems} before you remove MetalLB."),
     };

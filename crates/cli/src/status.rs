@@ -431,6 +431,7 @@ struct Served {
     all: usize,
     without_address: Vec<Lacking>,
     not_announced: Vec<Lacking>,
+    hidden: usize,
 }
 
 impl Served {
@@ -440,6 +441,8 @@ impl Served {
             served.all += 1;
             if assigned.status != ConditionStatus::True {
                 served.without_address.push((service.id.clone(), assigned));
+            } else if announced.as_ref().is_some_and(|announced| announced.reason == Reason::AddressHidden) {
+                served.hidden += 1;
             } else if let Some(announced) = announced
                 && Reason::named(&announced.reason).severity() == Severity::Error
             {
@@ -451,10 +454,14 @@ impl Served {
 }
 
 fn show_services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing]) {
-    let Served { all, without_address, not_announced } = Served::of(snapshot, missing);
+    let Served { all, without_address, not_announced, hidden } = Served::of(snapshot, missing);
     let with_address = all - without_address.len();
-    let summary =
-        format!("{with_address} of {all} have all their addresses; {} of those are not announced", not_announced.len());
+    let mut summary = format!("{with_address} of {all} have all their addresses; ");
+    if hidden > 0 {
+        summary.push_str(&format!("announcedServiceSelectors hides {hidden} of those, and "));
+    }
+    let rest = if hidden > 0 { "the others" } else { "those" };
+    summary.push_str(&format!("{} of {rest} are not announced", not_announced.len()));
     let tone = Tone::good_if(without_address.is_empty() && not_announced.is_empty());
     screen.section("Services that ironlb serves", [(tone, summary)]);
     screen.section("Services waiting for an address", service_table(&without_address));

@@ -41,7 +41,12 @@ fn would_hide(service: &Service, vip: &Vip, snapshot: &Snapshot) -> bool {
     match &eip.announced_services {
         AnnouncedServices::All => false,
         AnnouncedServices::Matching(selectors) => !selectors.iter().any(|selector| selector.matches(&service.labels)),
-        // Not `is_new`, which is false while the write of a new address is in flight.
-        AnnouncedServices::Unreadable => service.hides(vip.address) || !service.has_in_status(vip.address),
+        AnnouncedServices::Unreadable => service.hides(vip.address) || !has_known_state(service, vip),
     }
+}
+
+/// True if the conditions of the Service show whether the vip was hidden. [`Vip::is_new`] cannot tell, because it is
+/// false while the write of a new address is in flight.
+fn has_known_state(service: &Service, vip: &Vip) -> bool {
+    service.has_in_status(vip.address) || (vip.is_restored && service.was_served())
 }

@@ -99,6 +99,8 @@ pub struct Row {
     pub result: String,
     /// Describes the address that the Service will get in addition to those that it has.
     pub gain: Option<String>,
+    /// True if the selectors of an Eip hide an address of the Service.
+    pub is_hidden: bool,
 }
 
 /// What ironlb will do with these Services when MetalLB is gone.
@@ -112,7 +114,16 @@ pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
         let after = verdict.addresses().collect();
         let (severity, result) = predict_result(verdict, before, &after);
         let gain = describe_gain(&service.id, verdict, before);
-        rows.push(Row { service: service.id.clone(), before: before.clone(), after, severity, result, gain });
+        let is_hidden = verdict.vips.iter().any(|vip| vip.is_hidden);
+        rows.push(Row {
+            service: service.id.clone(),
+            before: before.clone(),
+            after,
+            severity,
+            result,
+            gain,
+            is_hidden,
+        });
     }
 
     let held = plan.services.iter().flat_map(|one| one.verdict.addresses().map(|address| (address, &one.service.id)));
@@ -179,6 +190,7 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
         let after: BTreeSet<IpAddr> = service.map(|service| service.addresses().collect()).unwrap_or_default();
         // `None` if ironlb does not serve one of the addresses.
         let served: Option<Vec<_>> = before.iter().map(|address| states.get(&(id, *address)).copied()).collect();
+        let is_hidden = served.iter().flatten().any(|state| state.announced.1 == Reason::AddressHidden);
         let explain = format!("see `ironlb explain service {id}`");
 
         let (severity, result) = if service.is_none() {
@@ -192,7 +204,7 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
         } else {
             (Severity::Error, format!("NOT SERVED: {explain}"))
         };
-        rows.push(Row { service: id.clone(), before: before.clone(), after, severity, result, gain: None });
+        rows.push(Row { service: id.clone(), before: before.clone(), after, severity, result, gain: None, is_hidden });
     }
 
     let held = overview.addresses.iter().map(|state| (state.address, &state.service));

@@ -182,14 +182,15 @@ fn preferred_nodes(given: &[LabelSelector], is_layer2: bool, problems: &mut Prob
 /// An invalid selector must not match nothing, as other selectors do, because that would withdraw live addresses.
 fn announced_services(given: &[LabelSelector], is_announced: bool, problems: &mut Problems) -> AnnouncedServices {
     const FIELD: &str = "spec.announcedServiceSelectors";
-    if given.is_empty() || !is_announced {
-        problems.report_no_effect(FIELD, !given.is_empty(), "this Eip only allocates addresses");
+    if given.is_empty() {
         return AnnouncedServices::All;
     }
+    // The selectors still apply, so that the addresses have their marks before the user turns the announcement on.
+    problems.report_no_effect(FIELD, !is_announced, "this Eip only allocates addresses");
 
     let mut selectors = Vec::new();
     for (index, one) in given.iter().enumerate() {
-        match selector::read(one) {
+        match selector::check_syntax(one).and_then(|()| selector::read(one)) {
             Ok(selector) => selectors.push(selector),
             Err(problem) => {
                 let meanwhile = "each address stays announced or hidden as it is, and new addresses are hidden";

@@ -12,6 +12,21 @@ pub(crate) fn read(given: &LabelSelector) -> Result<Selector, String> {
     Ok(Selector { labels: given.match_labels.clone().unwrap_or_default(), expressions })
 }
 
+/// Fails for a key or a value with a character that no label has, such as a space or a comma. The CRD accepts these.
+pub(crate) fn check_syntax(given: &LabelSelector) -> Result<(), String> {
+    let mut texts: Vec<&String> = given.match_labels.iter().flatten().flat_map(|(key, value)| [key, value]).collect();
+    for expression in given.match_expressions.iter().flatten() {
+        texts.push(&expression.key);
+        texts.extend(expression.values.iter().flatten());
+    }
+
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
+    match texts.into_iter().find(|text| !text.chars().all(is_allowed)) {
+        Some(text) => Err(format!("{} is not a valid key or value of a label", quoted(text))),
+        None => Ok(()),
+    }
+}
+
 fn requirement(given: &LabelSelectorRequirement) -> Result<Requirement, String> {
     let values = given.values.iter().flatten().cloned().collect();
     let operator = match given.operator.as_str() {

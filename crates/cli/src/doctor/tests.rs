@@ -511,6 +511,8 @@ fn hidden_address_is_a_problem_only_inside_an_aggregate() {
     };
 
     assert_rows([(hides(json!({})), ""), (hides(json!({"aggregationLength": 30})), "Warning FieldIgnored")]);
+    let status = crate::status::screen(&facts(&hides(json!({})))).to_string();
+    assert!(status.contains("hides 1 of those, and 0 of the others are not announced"), "{status}");
 }
 
 #[test]

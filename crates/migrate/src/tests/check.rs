@@ -276,6 +276,7 @@ fn after_the_migration_a_hidden_address_needs_no_announcement() {
 
     assert_rows("hidden", &rows, &["same, hidden"]);
     assert_eq!(rows[0].severity, Severity::Info);
+    assert!(rows[0].is_hidden);
 }
 
 #[test]

@@ -184,9 +184,10 @@ fn announced_services_are_read() {
     let matching = AnnouncedServices::Matching(vec![Selector::labels([("is".into(), "public".into())].into())]);
     for (selectors, has_bgp, wanted, issue) in [
         (json!([]), true, AnnouncedServices::All, None),
-        (json!([public]), true, matching, None),
+        (json!([public]), true, matching.clone(), None),
+        (json!([{"matchLabels": {"is": "a, b"}}]), true, AnnouncedServices::Unreadable, Some("not a valid key or")),
         (json!([public, invalid]), true, AnnouncedServices::Unreadable, Some("[1]: operator In")),
-        (json!([public]), false, AnnouncedServices::All, Some(": this setting has no effect")),
+        (json!([public]), false, matching, Some(": this setting has no effect")),
     ] {
         let spec = json!({"address": "192.0.2.1", "bgp": {"enabled": has_bgp}, "announcedServiceSelectors": selectors});
 

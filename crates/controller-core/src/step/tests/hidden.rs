@@ -179,6 +179,19 @@ fn invalid_selector_changes_no_address_and_hides_a_new_one() {
 }
 
 #[test]
+fn cleared_addresses_come_back_as_they_were_while_a_selector_is_invalid() {
+    let mut site = settled(&[service("n/hidden").created(1), service("n/public").created(2).with(add_label)]);
+    edit_eip(&mut site, |eip| eip.announced_services = AnnouncedServices::Unreadable);
+
+    for id in ["n/hidden", "n/public"] {
+        edit_service(&mut site, id, |s| s.ingress.clear());
+    }
+    run_controller(&mut site);
+
+    assert_eq!(addresses_of_speaker(&site), ips(&["10.0.0.2"]));
+}
+
+#[test]
 fn sharer_whose_write_is_in_flight_leaves_the_address_hidden_while_a_selector_is_invalid() {
     let mut site = settled(&[service("n/first").requested(&[FIRST]).ports(&[80])]);
     edit_eip(&mut site, |eip| eip.announced_services = AnnouncedServices::Unreadable);
