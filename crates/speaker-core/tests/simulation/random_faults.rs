@@ -303,6 +303,8 @@ impl Run {
         let cluster = &self.cluster;
         match *fault {
             Fault::Power(_, false)
+            | Fault::Port { sends: false, .. }
+            | Fault::Cable(_, _, false)
             | Fault::Crash(..)
             | Fault::Stop(_, true)
             | Fault::Stall(_, true)

@@ -311,3 +311,21 @@ fn an_unheard_witness_takes_a_shared_vip_as_the_last_resort() {
 
     assert_promise_holds(two_nodes_with_shared_vip, &steps);
 }
+
+/// n1 loses its link before it can confirm that it hears n0, so n0 waits as an unheard witness.
+#[test]
+fn a_speaker_that_is_starting_replaces_an_owner_whose_switch_port_dies() {
+    let vip = ip("192.168.9.0");
+    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![0, 1])];
+    let steps = [
+        Settle(4_000),
+        Inject(Power(0, false)),
+        Settle(30_000),
+        Inject(Power(0, true)),
+        Wait(7),
+        Inject(dead_port(1, FRONT)),
+        Settle(20_000),
+    ];
+
+    assert_promise_holds(|seed| with_two_lans(2, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
+}
