@@ -23,7 +23,7 @@ use crate::act::{act, unreadable_event};
 use crate::metrics::ControllerMetrics;
 use crate::pace::DecisionPace;
 
-/// The number of writes in flight at the same time. Measured (`make bench`): an API server with two cores carries out
+/// The number of writes in flight at the same time. Measured with a loop: an API server with two cores carries out
 /// about 400 writes in a second, with 8 in flight and also with 64. A larger API server can use more. With few writes
 /// in flight, one slow answer delays the others.
 const WRITES_AT_ONCE: usize = 32;

@@ -18,6 +18,7 @@ use ironlb_apiserver::ApiServer;
 use ironlb_bench::{Metrics, Process, ServiceGroup, figure, row};
 use ironlb_lab::usage::Memory;
 use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::jiff::Timestamp;
 use kube::api::{PostParams, WatchEvent, WatchParams};
 use kube::{Api, Client};
 use serde_json::json;
@@ -26,21 +27,17 @@ use serde_json::json;
 const SERVICES: usize = 10_000;
 /// Number of Services that are deleted and created again.
 const CHURN: usize = 1_000;
-/// Number of Services to which the simple loop writes, several times.
-const REFERENCE: usize = 2_000;
-/// Numbers of parallel requests. The simple loop uses the fastest.
-const TRIED: [usize; 4] = [8, 16, 32, 64];
 
 /// The stream: this number of Services, one after each pause. It takes 100 s.
 const STREAM: (usize, Duration) = (2_000, Duration::from_millis(50));
 
-/// The limit of the ratio to the simple loop. Chosen: the two run a minute apart, and the speed of a virtual machine
-/// can change by a factor of two.
-const RATIO_LIMIT: f64 = 2.5;
+/// The limit of the ratio to the simple loop. Chosen: the controller also decides, and writes Events and the Eip's
+/// status. And the speed of a virtual machine can change between the three measurements.
+const RATIO_LIMIT: f64 = 2.0;
 /// MiB.
 const MEMORY_LIMIT: f64 = 60.0;
-/// Percent of a core, over a hundred times what an idle controller needs. It only catches a loop that never waits,
-/// which takes a whole core on any machine.
+/// Percent of a core, over a hundred times what an idle controller needs. It catches a loop that never waits and
+/// makes no decisions, which takes a whole core on any machine.
 const IDLE_LIMIT: f64 = 50.0;
 
 /// The limits of `status.used`.
@@ -69,23 +66,28 @@ async fn main() -> ExitCode {
 async fn run() -> Result<bool> {
     let binary =
         PathBuf::from(std::env::var_os("IRONLB_BINARY").context("IRONLB_BINARY, the program that is measured")?);
-    stream(&binary).await?;
+    // The simple loop has an API server of its own, so that no Services are created between the measurements.
+    let (reference_server, client) = server_with_eip(&binary).await?;
+    let reference = ServiceGroup::settle(client, "stream", EIP).await?;
+    stream(&binary, &reference_server, &reference).await?;
     if std::env::args().any(|argument| argument == "stream") {
         return Ok(true);
     }
     println!("{SERVICES} Services, names of 63 characters, one Eip, a real API server on this machine");
     let (server, client) = server_with_eip(&binary).await?;
-    let reference = reference(&client).await?;
-
     let eips: Api<Eip> = Api::all(client.clone());
     let group = ServiceGroup::settle(client.clone(), "team", EIP).await?;
     group.create(0..SERVICES).await?;
     let eip_writes = EipWrites::follow(eips.clone()).await?;
 
+    let before = simple_loop(&reference).await?;
     let controller = start(&binary, &server, "first")?;
-    let mut passed = fill(&controller, &group, reference).await?;
-    passed &= used(&eips, &eip_writes).await?;
+    let took = fill(&controller, &group).await?;
+    let mut passed = used(&eips, &eip_writes).await?;
     passed &= idle(&controller, "with 10,000 Services").await?;
+    passed &= compare(took, before, simple_loop(&reference).await?);
+    drop(reference_server);
+
     passed &= replace_services(&controller, &group).await?;
     // The Eip's status must be complete now, or the next controller would write it.
     passed &= idle(&controller, "after that").await?;
@@ -110,12 +112,10 @@ async fn server_with_eip(binary: &Path) -> Result<(ApiServer, Client)> {
 }
 
 /// Measures the controller's CPU time while Services are created one by one.
-async fn stream(binary: &Path) -> Result<()> {
+async fn stream(binary: &Path, server: &ApiServer, group: &ServiceGroup) -> Result<()> {
     let (count, pause) = STREAM;
-    let (server, client) = server_with_eip(binary).await?;
-    let group = ServiceGroup::settle(client, "stream", EIP).await?;
-    let controller = start(binary, &server, "stream")?;
-    let begun = until(&controller, |m| m.sum("ironlb_controller_decision_seconds_count", &[]) > 0).await?;
+    let controller = start(binary, server, "stream")?;
+    let begun = until(&controller, |m| decisions(m) > 0).await?;
     let before = controller.processor_time()?;
     let mut ticks = tokio::time::interval(pause);
     for number in 0..count {
@@ -124,7 +124,7 @@ async fn stream(binary: &Path) -> Result<()> {
     }
     let written = until(&controller, |m| services_written(m) >= count as u64).await?;
     let used = controller.processor_time()? - before;
-    let decisions = controller.metrics().await?.sum("ironlb_controller_decision_seconds_count", &[]);
+    let decisions = decisions(&controller.metrics().await?);
     println!("  a stream of {count} Services: last status after {:.1?}, {decisions} decisions", written - begun);
     controller.stop()?;
     figure("2,000 Services created over 100 s: CPU time of the controller", &format!("{used:.1?}"));
@@ -135,36 +135,22 @@ fn start(binary: &Path, server: &ApiServer, name: &str) -> Result<Process> {
     Process::controller(binary, &server.admin(), server.directory(), name)
 }
 
-/// The time of a simple loop for the same number of status writes, with the best number of parallel requests. It writes
-/// several times to fewer Services, because the API server needs seven times as long to create one.
-async fn reference(client: &Client) -> Result<Duration> {
-    let group = ServiceGroup::settle(client.clone(), "reference", EIP).await?;
-    let mut services = group.create(0..REFERENCE).await?;
-    let mut best = (Duration::MAX, 0);
-    for (trial, at_once) in services.chunks_mut(REFERENCE / TRIED.len()).zip(TRIED) {
-        let took = group.write_statuses(trial, at_once, 0).await?;
-        println!("  the simple loop, {at_once:>2} at once: {:>6.0} writes a second", rate(trial.len(), took));
-        best = best.min((took, at_once));
+/// The time of a simple loop for as many writes as the controller makes. It writes several times to each Service of the
+/// stream, because the API server needs seven times as long to create one.
+async fn simple_loop(reference: &ServiceGroup) -> Result<Duration> {
+    let mut took = Duration::ZERO;
+    for round in (1..).take(SERVICES / STREAM.0) {
+        took += reference.repeat_writes(STREAM.0, round).await?;
     }
-    let mut all = Duration::ZERO;
-    for round in 1..=SERVICES / REFERENCE {
-        all += group.write_statuses(&mut services, best.1, round).await?;
-    }
-    println!(
-        "  the simple loop, {} at once: {:>6.0} writes a second, {all:.1?} for {SERVICES}",
-        best.1,
-        rate(SERVICES, all)
-    );
-    println!("  one of its Services has {} bytes now", group.size_of(0).await?);
-    group.delete(0..REFERENCE).await?;
-    Ok(all)
+    println!("  the simple loop: {took:.1?} for {SERVICES} writes");
+    Ok(took)
 }
 
-/// Measures the time from the start until the last status is written.
-async fn fill(controller: &Process, group: &ServiceGroup, reference: Duration) -> Result<bool> {
-    let started = Instant::now();
-    let leading = until(controller, |m| m.sum("ironlb_controller_leading", &[]) == 1).await?;
-    let written = until(controller, |m| services_written(m) >= SERVICES as u64).await?;
+/// Waits until each Service has its own address. Returns the time from the first write to the last.
+///
+/// The times are those in the conditions, because frequent scrapes would slow the controller down.
+async fn fill(controller: &Process, group: &ServiceGroup) -> Result<Duration> {
+    until(controller, |m| services_written(m) >= SERVICES as u64).await?;
     let shown = group.shown().await?;
     let addresses: BTreeSet<&String> = shown.values().flat_map(|shown| &shown.addresses).collect();
     ensure!(
@@ -173,22 +159,24 @@ async fn fill(controller: &Process, group: &ServiceGroup, reference: Duration) -
         addresses.len(),
         shown.len()
     );
-    println!(
-        "  controller: leads after {:.1?}, last status after {:.1?}, {:.1?} of CPU time; one of its Services has {} bytes now",
-        leading - started,
-        written - started,
-        controller.processor_time()?,
-        group.size_of(0).await?
-    );
-    let took = written - leading;
-    let times = took.as_secs_f64() / reference.as_secs_f64();
-    let measured = format!("{times:.2} x ({took:.1?})");
-    Ok(row(
-        "10,000 Services, leadership to last status, compared with a simple loop",
-        &measured,
+
+    let times: BTreeSet<Timestamp> = shown.values().filter_map(|shown| shown.assigned_at).collect();
+    let (first, last) = times.first().zip(times.last()).context("no Service has the time of its address")?;
+    let took = last.duration_since(*first).unsigned_abs();
+    println!("  the controller: {took:?} for {SERVICES} writes, {:.1?} of CPU time", controller.processor_time()?);
+    Ok(took)
+}
+
+/// Compares the controller's time with the mean of the simple loop before and after it.
+fn compare(took: Duration, before: Duration, after: Duration) -> bool {
+    let reference = (before + after) / 2;
+    let ratio = took.div_duration_f64(reference);
+    row(
+        "10,000 Services, first to last write, compared with a simple loop",
+        &format!("{ratio:.2} x ({took:?} against {reference:.0?})"),
         &format!("{RATIO_LIMIT} x"),
-        times <= RATIO_LIMIT,
-    ))
+        ratio <= RATIO_LIMIT,
+    )
 }
 
 /// Checks the size of the Eip's status when it is complete.
@@ -225,14 +213,20 @@ async fn idle(controller: &Process, when: &str) -> Result<bool> {
         ensure!(now == before || begun.elapsed() < PATIENCE, "the controller still writes after {PATIENCE:?}");
         before = now;
     }
+
+    let decided = decisions(&controller.metrics().await?);
     let (window, cost) = (Duration::from_secs(10), controller.processor_time()?);
     tokio::time::sleep(window).await;
     let share = (controller.processor_time()? - cost).as_secs_f64() / window.as_secs_f64() * 100.0;
     let Memory { now, peak: most } = controller.memory()?;
+    let decided = decisions(&controller.metrics().await?) - decided;
+
+    let mut passed = row(&format!("decisions while idle, {when}"), &decided.to_string(), "0", decided == 0);
     let measured = format!("{share:.1} % of a core");
-    let waits = row(&format!("CPU while idle, {when}"), &measured, &format!("{IDLE_LIMIT} %"), share <= IDLE_LIMIT);
+    passed &= row(&format!("CPU while idle, {when}"), &measured, &format!("{IDLE_LIMIT} %"), share <= IDLE_LIMIT);
     let memory = format!("{now:.0} MiB, at most {most:.0}");
-    Ok(row(&format!("memory {when}"), &memory, &format!("{MEMORY_LIMIT} MiB"), now <= MEMORY_LIMIT) && waits)
+    passed &= row(&format!("memory {when}"), &memory, &format!("{MEMORY_LIMIT} MiB"), now <= MEMORY_LIMIT);
+    Ok(passed)
 }
 
 /// Deletes a tenth of the Services and creates them again with the same names.
@@ -261,12 +255,16 @@ async fn replace_services(controller: &Process, group: &ServiceGroup) -> Result<
 async fn start_again(binary: &Path, server: &ApiServer) -> Result<bool> {
     let controller = start(binary, server, "second")?;
     let begun = Instant::now();
-    let decided = until(&controller, |m| m.sum("ironlb_controller_decision_seconds_count", &[]) > 0).await?;
+    let decided = until(&controller, |m| decisions(m) > 0).await?;
     let quiet = idle(&controller, "after a restart").await?;
     let written = writes(&controller.metrics().await?);
     controller.stop()?;
     let measured = format!("{written} (decides after {:.1?})", decided - begun);
     Ok(row("restart with 10,000 Services: writes", &measured, "0", written == 0) && quiet)
+}
+
+fn decisions(metrics: &Metrics) -> u64 {
+    metrics.sum("ironlb_controller_decision_seconds_count", &[])
 }
 
 fn services_written(metrics: &Metrics) -> u64 {
@@ -285,9 +283,9 @@ async fn until(controller: &Process, check: impl Fn(&Metrics) -> bool) -> Result
         if metrics.as_ref().is_some_and(&check) {
             return Ok(Instant::now());
         }
-        // With addresses, the page has megabytes. Frequent scrapes would take CPU time that the simple loop could use.
+        // With addresses, the page has megabytes. Frequent scrapes would take CPU time from the writes.
         let is_large = metrics.is_some_and(|metrics| services_written(&metrics) > 0);
-        let pause = Duration::from_millis(if is_large { 500 } else { 50 });
+        let pause = Duration::from_millis(if is_large { 3000 } else { 50 });
         ensure!(
             begun.elapsed() < PATIENCE,
             "no result after {PATIENCE:?}; end of the controller's log: {}",
@@ -300,11 +298,6 @@ async fn until(controller: &Process, check: impl Fn(&Metrics) -> bool) -> Result
 fn used_bytes(used: &std::collections::BTreeMap<String, String>) -> usize {
     // Quotes, colon and comma.
     used.iter().map(|(address, holders)| address.len() + holders.len() + 6).sum()
-}
-
-#[expect(clippy::cast_precision_loss, reason = "some thousands")]
-fn rate(count: usize, took: Duration) -> f64 {
-    count as f64 / took.as_secs_f64()
 }
 
 /// The writes of the Eip's status, from a watch: their times and the size of `used`.

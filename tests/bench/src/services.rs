@@ -1,19 +1,24 @@
 //! Creates, deletes, reads and writes many Services on a real API server.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use ironlb_api::names::{annotation, label};
+use ironlb_api::names::{annotation, condition, label, manager};
 use k8s_openapi::api::core::v1::{Namespace, Service};
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, WatchParams};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 /// Number of parallel requests when nothing is measured.
 const AT_ONCE: usize = 16;
+
+/// The same as the controller's (`crates/controller/src/reconcile.rs`).
+const WRITES_AT_ONCE: usize = 32;
 
 /// The Services are in this number of namespaces.
 const NAMESPACES: usize = 20;
@@ -41,6 +46,8 @@ pub struct Shown {
     pub version: String,
     /// The addresses.
     pub addresses: Vec<String>,
+    /// When the controller sent the write with the addresses, in whole seconds.
+    pub assigned_at: Option<Timestamp>,
 }
 
 impl ServiceGroup {
@@ -86,10 +93,10 @@ impl ServiceGroup {
     ///
     /// # Errors
     /// The API server refuses.
-    pub async fn create(&self, numbers: impl IntoIterator<Item = usize>) -> Result<Vec<Service>> {
+    pub async fn create(&self, numbers: impl IntoIterator<Item = usize>) -> Result<()> {
         let made = stream::iter(numbers).map(|number| async move {
             let service: Service = serde_json::from_value(self.manifest(number))?;
-            anyhow::Ok(self.api(number).create(&PostParams::default(), &service).await?)
+            anyhow::Ok(self.api(number).create(&PostParams::default(), &service).await.map(drop)?)
         });
         made.buffered(AT_ONCE).try_collect().await
     }
@@ -113,64 +120,69 @@ impl ServiceGroup {
         let mut all = BTreeMap::new();
         for namespace in 0..NAMESPACES {
             for service in self.api(namespace).list(&ListParams::default()).await? {
-                let status = service.status.as_ref().and_then(|status| status.load_balancer.as_ref());
-                let ingress = status.and_then(|status| status.ingress.as_ref()).into_iter().flatten();
-                let addresses = ingress.filter_map(|ingress| ingress.ip.clone()).collect();
                 let version = service.resource_version().unwrap_or_default();
-                all.insert(service.name_any(), Shown { version, addresses });
+                let shown = Shown { version, addresses: addresses(&service), assigned_at: assigned_at(&service) };
+                all.insert(service.name_any(), shown);
             }
         }
         Ok(all)
     }
 
-    /// The size of one Service as JSON.
+    /// Repeats the controller's first write on `count` Services, with other addresses, and returns the time.
+    ///
+    /// The controller must have given them IPv4 addresses from one /16, and must not run. `round` becomes the second
+    /// byte of each address, so it must change with each call. Like the controller, this function reads each result
+    /// from a watch.
     ///
     /// # Errors
-    /// The Service does not exist.
-    pub async fn size_of(&self, number: usize) -> Result<usize> {
-        let service = self.api(number).get(&Self::name(number)).await.context("one of the Services")?;
-        Ok(serde_json::to_string(&service)?.len())
-    }
+    /// Another number of Services has an address, or the API server refuses a request or ends the watch.
+    pub async fn repeat_writes(&self, count: usize, round: u8) -> Result<Duration> {
+        let all: Api<Service> = Api::all(self.client.clone());
+        let listed = all.list(&ListParams::default().labels(label::EIP)).await?;
+        ensure!(listed.items.len() == count, "{} of {count} Services have an address", listed.items.len());
+        let version = listed.metadata.resource_version.context("the version of the list")?;
+        let patches: Vec<Value> = listed.items.iter().map(|service| patch(service, round)).collect::<Result<_>>()?;
+        let events = all.watch(&WatchParams::default().disable_bookmarks(), &version).await?;
 
-    /// Writes the status of each Service once and returns the time. `at_once` is the number of parallel requests. The
-    /// status has the same fields and the same size as the controller's. `round` makes it differ from the previous one.
-    ///
-    /// # Errors
-    /// The API server refuses.
-    pub async fn write_statuses(&self, services: &mut [Service], at_once: usize, round: usize) -> Result<Duration> {
         let begun = Instant::now();
-        let written = stream::iter(services.iter_mut().enumerate()).map(|(number, service)| async move {
+        let written = stream::iter(listed.items.iter().zip(&patches)).map(|(service, patch)| async move {
             let namespace = service.namespace().unwrap_or_default();
             let api: Api<PartialObjectMeta<Service>> = Api::namespaced(self.client.clone(), &namespace);
-            let patch = Patch::Strategic(self.status(number, round, service));
-            let params = PatchParams { field_manager: Some("reference".to_owned()), ..PatchParams::default() };
-            let written = api.patch_status(&service.name_any(), &params, &patch).await?;
-            service.metadata.resource_version = written.metadata.resource_version;
-            Ok::<(), kube::Error>(())
+            // Another manager would add an entry to `managedFields`.
+            let params = PatchParams { field_manager: Some(manager::CONTROLLER.to_owned()), ..PatchParams::default() };
+            api.patch_status(&service.name_any(), &params, &Patch::Strategic(patch)).await.map(drop)
         });
-        written.buffer_unordered(at_once).try_collect::<()>().await?;
+        let seen = events.take(count).try_fold(0, async |seen, _| Ok(seen + 1));
+        let ((), seen) = tokio::try_join!(written.buffer_unordered(WRITES_AT_ONCE).try_collect::<()>(), seen)?;
+        ensure!(seen == count, "the watch has ended after {seen} of {count} writes");
         Ok(begun.elapsed())
     }
+}
 
-    fn status(&self, number: usize, round: usize, service: &Service) -> Value {
-        let address = format!("10.{}.{}.{}", 10 + round, number / 256 % 256, number % 256);
-        let condition = |kind: &str, status: &str, reason: &str, message: &str| {
-            json!({"type": kind, "status": status, "reason": reason, "message": message,
-                   "lastTransitionTime": "2026-01-02T03:04:05Z"})
-        };
-        json!({
-            "metadata": {
-                "resourceVersion": service.resource_version(),
-                "labels": {label::EIP: self.eip},
-                "annotations": {annotation::ALLOCATION: json!({"addresses": [{"ip": address}]}).to_string()},
-            },
-            "status": {
-                "loadBalancer": {"ingress": [{"ip": address, "ipMode": "VIP"}]},
-                "conditions": [
-                    condition("ironlb.io/AddressAssigned", "True", "Assigned", &format!("{address} from Eip {}", self.eip)),
-                    condition("ironlb.io/Announced", "False", "NotAnnounced", "no speaker reports that it announces the address"),
-                ],
-            },
-        })
-    }
+/// The patch with all that the controller has written to this Service. `round` becomes the second byte of the address.
+fn patch(service: &Service, round: u8) -> Result<Value> {
+    let address: Ipv4Addr = addresses(service).first().context("a Service without an address")?.parse()?;
+    let [first, _, third, fourth] = address.octets();
+    let patch = json!({
+        "metadata": {
+            "resourceVersion": service.resource_version(),
+            "labels": {label::EIP: service.labels().get(label::EIP)},
+            "annotations": {annotation::ALLOCATION: service.annotations().get(annotation::ALLOCATION)},
+        },
+        "status": service.status,
+    });
+    // The annotation and the conditions have the address too.
+    let new = Ipv4Addr::new(first, round, third, fourth);
+    Ok(serde_json::from_str(&patch.to_string().replace(&address.to_string(), &new.to_string()))?)
+}
+
+fn addresses(service: &Service) -> Vec<String> {
+    let status = service.status.as_ref().and_then(|status| status.load_balancer.as_ref());
+    let ingress = status.and_then(|status| status.ingress.as_ref()).into_iter().flatten();
+    ingress.filter_map(|ingress| ingress.ip.clone()).collect()
+}
+
+fn assigned_at(service: &Service) -> Option<Timestamp> {
+    let conditions = service.status.as_ref()?.conditions.as_ref()?;
+    Some(conditions.iter().find(|one| one.type_ == condition::ADDRESS_ASSIGNED)?.last_transition_time.0)
 }
