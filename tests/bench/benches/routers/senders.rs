@@ -1,12 +1,12 @@
-//! 100,000 routes to one BIRD, from our driver, from GoBGP and from another BIRD: the time from the start of the
-//! session until the router has all routes, and the sender's memory.
+//! 100,000 routes to one BIRD, from our driver, from GoBGP and from another BIRD: the time from the start of the TCP
+//! connection until the router has all routes, and the sender's CPU time and memory.
 
 use std::fs;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ironlb_bench::row;
+use ironlb_bench::{figure, row};
 use ironlb_lab::router::PeerSession;
 use ironlb_lab::{Neighbor, Network, Router, RouterConfig, usage};
 
@@ -19,30 +19,35 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Number of routes that are repeated at the end of GoBGP's file: more than its command loses there.
 const REPEATED: u32 = 5_000;
-/// Number of runs. The best run of each sender counts, because other programs can only add time.
-const ROUNDS: usize = 3;
+/// Number of runs. The shortest time of each sender counts, because other programs can only add time.
+const ROUNDS: u32 = 5;
 
-/// Limits of the ratio to GoBGP and to BIRD. Chosen: ironlb should not need more time than GoBGP. If BIRD is much
-/// faster, ironlb probably has a fault.
-const TIME_LIMITS: [(Other, f64); 2] = [(Other::GoBgp, 1.0), (Other::Bird, 2.0)];
-const MEMORY_LIMITS: [(Other, f64); 2] = [(Other::GoBgp, 0.5), (Other::Bird, 2.0)];
 /// Memory in MiB that 10,000 routes may add to one session. Chosen: a twentieth of the speaker's limit for as many
 /// Services.
 const MEMORY_LIMIT: f64 = 3.0;
 
-/// The other senders.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Other {
-    GoBgp,
-    Bird,
-}
+/// The limit for the time. Chosen: ten times the usual time, so it catches a sender that waits. A ratio would fail by
+/// chance, because the time of each sender varies by a factor of two.
+const TIME_LIMIT: Duration = Duration::from_secs(2);
 
 /// The cost of one sender.
 #[derive(Debug, Clone, Copy)]
 struct Cost {
     time: Duration,
+    /// The mean of all runs, because the kernel counts it in steps of 10 ms.
+    cpu_time: Duration,
     memory: f64,
 }
+
+/// The limits of the ratios of ironlb's cost to that of another sender.
+struct Limits {
+    cpu_time: f64,
+    memory: f64,
+}
+
+/// Chosen: ironlb should need much less than GoBGP. If BIRD needs much less than ironlb, ironlb probably has a fault.
+const AGAINST_GOBGP: Limits = Limits { cpu_time: 0.5, memory: 0.5 };
+const AGAINST_BIRD: Limits = Limits { cpu_time: 3.0, memory: 2.0 };
 
 pub(crate) async fn compare(network: &Network) -> Result<bool> {
     let [receiver, gobgp, bird] = [1, 2, 3].map(|number| network.router(number));
@@ -52,8 +57,8 @@ pub(crate) async fn compare(network: &Network) -> Result<bool> {
     // Our memory without routes, and with them.
     let mut sender = Sender::start(&network.host(1), receiver.ipv4())?;
     sender.advertise(0)?;
-    listen(receiver, own).await?;
-    established(receiver).await?;
+    restart(receiver, own).await?;
+    connect(receiver).await?;
     let before = usage::memory(sender.id())?.now;
     sender.advertise(ROUTES)?;
     counted(receiver).await?;
@@ -79,64 +84,66 @@ pub(crate) async fn compare(network: &Network) -> Result<bool> {
     bird.start(config.neighbor(neighbor())).await?;
 
     let ironlb = cost(receiver, own, sender.id()).await.context("ironlb")?;
-    let others = [
-        (Other::GoBgp, cost(receiver, gobgp.ipv4().into(), gobgp.process_of("gobgpd")?).await.context("GoBGP")?),
-        (Other::Bird, cost(receiver, bird.ipv4().into(), bird.process_of("bird")?).await.context("BIRD")?),
-    ];
-    for (software, limit) in TIME_LIMITS {
-        let (_, other) = others.iter().find(|(other, _)| *other == software).context("measured")?;
-        let ratio = ironlb.time.as_secs_f64() / other.time.as_secs_f64();
-        let measured = format!("{ratio:.2} x ({:.0?} against {:.0?})", ironlb.time, other.time);
-        passed &= row(
-            &format!("100,000 routes to BIRD: time compared with {software:?}"),
-            &measured,
-            &format!("{limit} x"),
-            ratio <= limit,
-        );
-    }
-    for (software, limit) in MEMORY_LIMITS {
-        let (_, other) = others.iter().find(|(other, _)| *other == software).context("measured")?;
-        let ratio = ironlb.memory / other.memory;
-        let measured = format!("{ratio:.2} x ({:.0} against {:.0} MiB)", ironlb.memory, other.memory);
-        passed &= row(
-            &format!("100,000 routes to BIRD: memory compared with {software:?}"),
-            &measured,
-            &format!("{limit} x"),
-            ratio <= limit,
-        );
-    }
+    let measured = format!("{:.0?}", ironlb.time);
+    passed &= row("100,000 routes to BIRD: time", &measured, &format!("{TIME_LIMIT:?}"), ironlb.time <= TIME_LIMIT);
+    let other = cost(receiver, gobgp.ipv4().into(), gobgp.process_of("gobgpd")?).await.context("GoBGP")?;
+    passed &= rows(ironlb, "GoBGP", other, &AGAINST_GOBGP);
+    let other = cost(receiver, bird.ipv4().into(), bird.process_of("bird")?).await.context("BIRD")?;
+    passed &= rows(ironlb, "BIRD", other, &AGAINST_BIRD);
     for router in [receiver, gobgp, bird] {
         router.stop().await?;
     }
     Ok(passed)
 }
 
+/// Prints the comparison with another sender. False if a ratio exceeds its limit.
+fn rows(ironlb: Cost, name: &str, other: Cost, limits: &Limits) -> bool {
+    let ratio_row = |what: &str, ratio: f64, both: String, limit: f64| {
+        let label = format!("100,000 routes to BIRD: {what} compared with {name}");
+        row(&label, &format!("{ratio:.2} x ({both})"), &format!("{limit} x"), ratio <= limit)
+    };
+    figure(&format!("100,000 routes to BIRD: time of {name}"), &format!("{:.0?}", other.time));
+
+    let both = format!("{:.0?} against {:.0?}", ironlb.cpu_time, other.cpu_time);
+    let is_fast = ratio_row("CPU time", ironlb.cpu_time.div_duration_f64(other.cpu_time), both, limits.cpu_time);
+    let both = format!("{:.0} against {:.0} MiB", ironlb.memory, other.memory);
+    ratio_row("memory", ironlb.memory / other.memory, both, limits.memory) && is_fast
+}
+
 /// Measures several times how long an empty BIRD needs to get all routes from this sender.
 async fn cost(receiver: &Router, sender: IpAddr, process: u32) -> Result<Cost> {
-    let mut times = Vec::new();
+    let (mut times, mut cpu_times) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        listen(receiver, sender).await?;
-        let begun = established(receiver).await?;
+        restart(receiver, sender).await?;
+        let before = usage::cpu_time(process)?;
+        let begun = connect(receiver).await?;
         times.push(counted(receiver).await?.duration_since(begun));
+        cpu_times.push(usage::cpu_time(process)? - before);
     }
     let memory = usage::memory(process)?.now;
-    println!("  100,000 routes from {sender}: {times:.0?}, {memory:.0} MiB");
-    Ok(Cost { time: times.into_iter().min().context("a round")?, memory })
+    println!("  100,000 routes from {sender}: {times:.0?}, CPU time {cpu_times:.0?}, {memory:.0} MiB");
+    let cpu_time = cpu_times.into_iter().sum::<Duration>() / ROUNDS;
+    Ok(Cost { time: times.into_iter().min().context("a round")?, cpu_time, memory })
 }
 
-/// Restarts the router with one neighbor. It does not write routes to the kernel, because this would be measured, too.
-async fn listen(receiver: &Router, sender: IpAddr) -> Result<()> {
+/// Restarts the router with one disabled neighbor. It does not write routes to the kernel, because this would be
+/// measured, too.
+async fn restart(receiver: &Router, sender: IpAddr) -> Result<()> {
     let neighbor = Neighbor { hold_time: 90, extra: "disabled;".to_owned(), ..Neighbor::new(sender, ASN[0]) };
     receiver.start(RouterConfig::new(ASN[1]).neighbor(neighbor)).await?;
-    receiver.run_command(&["disable", "kernel_ipv4"]).await?;
-    receiver.run_command(&["enable", "n1"]).await.map(drop)
+    receiver.run_command(&["disable", "kernel_ipv4"]).await.map(drop)
 }
 
-/// The last time at which the session was not up.
-async fn established(receiver: &Router) -> Result<Instant> {
+/// Enables the neighbor and waits for its session. Returns the last time at which the router had no TCP connection.
+///
+/// The start of the session would be too late, because a sender can prepare its routes before the router gets its
+/// KEEPALIVE.
+async fn connect(receiver: &Router) -> Result<Instant> {
     let mut last = Instant::now();
+    receiver.run_command(&["enable", "n1"]).await?;
     poll_session(receiver, "a session", |session, now| {
-        if !session.is_established {
+        // RFC 4271 section 8.2.2.
+        if !matches!(session.state.as_str(), "OpenSent" | "OpenConfirm" | "Established") {
             last = now;
         }
         session.is_established
