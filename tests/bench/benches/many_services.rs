@@ -10,6 +10,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ironlb_bench::{Incident, ManyNodes, Process, figure, row};
 use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
+use serde_json::json;
+
+/// The limit for the time until all addresses are announced. Chosen: almost four times the 24 s of a first start in
+/// Layer 2, of which the batches of probes take much.
+const START_LIMIT: Duration = Duration::from_secs(90);
 
 fn main() -> Result<ExitCode> {
     sandbox::run_role()?;
@@ -68,7 +73,8 @@ impl Run {
             Ok((announced >= self.services.into()).then_some(()))
         })
         .await?;
-        self.time(&format!("{what}: until all are announced"), began.elapsed());
+        let (label, took) = (self.label(&format!("{what}: until all are announced")), began.elapsed());
+        self.has_passed &= row(&label, &format!("{took:.1?}"), &format!("{START_LIMIT:?}"), took <= START_LIMIT);
 
         self.cluster.wait_until_quiet().await?;
         self.cluster.wait_for_services("True", self.services.into()).await?;
@@ -92,7 +98,17 @@ impl Run {
         self.time("death: a speaker's CPU time", used);
         self.row("death: claims", claims, moved);
         self.row("death: writes of conditions", costs.writes["services"], moved);
-        Ok(())
+
+        // While the Node is Ready, its expired report counts for an address that is between two other owners
+        // (docs/design/speaker-leases.md).
+        self.set_ready("n3", "Unknown")?;
+        self.cluster.wait_until_quiet().await.map(drop)
+    }
+
+    /// Sets the condition `Ready` of a Node, as the controller manager or its kubelet would.
+    fn set_ready(&self, node: &str, status: &str) -> Result<()> {
+        let patch = json!({"status": {"conditions": [{"type": "Ready", "status": status}]}}).to_string();
+        self.cluster.site.server.kubectl(&["patch", "node", node, "--subresource=status", "--patch", &patch]).map(drop)
     }
 
     async fn cordon(&mut self) -> Result<()> {
@@ -110,6 +126,7 @@ impl Run {
     /// n2 owns all addresses, as after a cold start. The other nodes get them in many hellos with new claims.
     async fn drain(&mut self) -> Result<()> {
         self.cluster.site.server.kubectl(&["uncordon", "n1"])?;
+        self.set_ready("n3", "True")?;
         self.cluster.site.power_on(3).await?;
         self.cluster.wait_until_quiet().await?;
         ensure!(self.announced().await? == [0, self.services.into(), 0], "n2 does not own all addresses");

@@ -1,7 +1,8 @@
 //! Lines of the table at the end of `make bench`: what, measured, limit, result.
 //!
-//! No limit may depend on the speed of the machine. So a limit is for a count, for memory, for a time or a CPU share
-//! that timers set, or for a ratio to a reference in the same run. Any other result is a [`figure`].
+//! A slower machine must pass too. So a limit is for a count, for memory, for a time or a CPU share that timers set, or
+//! for a ratio to a reference in the same run. A few other times that users wait for have a limit of several times
+//! their value. Any other result is a [`figure`].
 
 use std::fs::OpenOptions;
 use std::io::Write;

@@ -31,18 +31,18 @@ const SCENARIOS: [&str; 12] = [
 
 const SLOW: &str = "slow-api-server";
 
-/// True if no timer sets this duration, so that it depends on the speed of the machine and has no limit.
-fn is_only_work(scenario: &str, what: &str) -> bool {
-    scenario == "bgp-routes" || what == "two Services with one address"
-}
+/// No timer sets this duration, and the docs promise nothing about it. So it has no limit.
+const ONLY_WORK: &str = "two Services with one address";
 
-/// The limit for a duration that timers set, in milliseconds.
+/// The limit for a duration, in milliseconds.
 fn limit(scenario: &str, what: &str) -> Option<u64> {
     Some(match (scenario, what) {
         // Three hellos are missing after 300 ms. The rest is for the probes to the kernel, the decision and the client.
         (_, "failover" | "outage") => 500,
         // The promise for nodes without hellos. Three pings are missing after at most 550 ms.
         ("bgp-pod-failover", _) => 1_500,
+        // No timer delays the withdrawal of a route after its last endpoint. Chosen: enough for a much slower machine.
+        ("bgp-routes", _) => 2_000,
         // The same as a failover, and 200 ms for the rules that avoid the dead pod.
         (_, "last late TCP connection" | "last lost UDP query") => 700,
         // The old leader releases its Lease.
@@ -66,7 +66,7 @@ fn limit(scenario: &str, what: &str) -> Option<u64> {
 /// Prints a line of the table. False if the duration exceeds its limit.
 fn show(scenario: &str, what: &str, time: Duration) -> Result<bool> {
     let (label, measured) = (format!("{scenario}: {what}"), format!("{time:.1?}"));
-    if is_only_work(scenario, what) {
+    if what == ONLY_WORK {
         figure(&label, &measured);
         return Ok(true);
     }

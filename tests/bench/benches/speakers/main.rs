@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use ironlb_bench::failover::{SETTLING_TIME, answered, power_cut, vips};
-use ironlb_bench::{Site, figure, row, service};
+use ironlb_bench::{Site, row, service};
 use ironlb_lab::arp;
 use ironlb_lab::netns::NIC;
 use ironlb_lab::probe::Failure;
@@ -29,6 +29,8 @@ const REPEATS: usize = 20;
 const OUTAGE: Duration = Duration::from_millis(500);
 const NEW_ASKERS: Duration = Duration::from_millis(2500);
 const FIRST_ANSWER_AFTER_PROBE: Duration = Duration::from_millis(1300);
+/// The limit for the median with `conflictDetection: Warn`. Chosen: half of the probe, for which a vip must not wait.
+const FIRST_ANSWER_WITH_WARN: Duration = Duration::from_millis(500);
 /// MiB.
 const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 81.0)];
 
@@ -67,7 +69,7 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
     site.apply(&[
         eip("ipv4", "192.168.0.100-192.168.0.149", "Enforce"),
         eip("ipv6", "fd00::1:0/120", "Enforce"),
-        eip("unprobed", "192.168.0.150-192.168.0.199", "Disabled"),
+        eip("warning", "192.168.0.150-192.168.0.199", "Warn"),
         eip("many", "172.20.64.0/18", "Disabled"),
     ])?;
     let ten = (0..5).flat_map(|n| {
@@ -103,10 +105,10 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
     }
     if is_wanted("new") {
         let what = "Service created to first ARP answer";
-        let (_, measured) = summarize(what, new_services(&site, "unprobed", 150).await?);
-        figure(what, &measured);
+        let times = new_services(&site, "warning", 150).await?;
+        passed &= median(&format!("{what}, with Warn"), times, FIRST_ANSWER_WITH_WARN);
         let times = new_services(&site, "ipv4", 110).await?;
-        passed &= worst(&format!("{what}, with the probe"), times, FIRST_ANSWER_AFTER_PROBE);
+        passed &= worst(&format!("{what}, with Enforce"), times, FIRST_ANSWER_AFTER_PROBE);
     }
     if is_wanted("busy") {
         passed &= busy_cores(&site).await?;
@@ -117,18 +119,31 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
     Ok(passed)
 }
 
-/// Prints all results, and a row with the worst.
+/// Prints all results, and a row whose limit is for the worst.
 fn worst(what: &str, results: Vec<Duration>, limit: Duration) -> bool {
-    let (worst, measured) = summarize(what, results);
-    row(what, &measured, &format!("{limit:?}"), worst <= limit)
+    let summary = summarize(what, results);
+    row(what, &summary.text, &format!("{limit:?}"), summary.worst <= limit)
 }
 
-/// Prints all results. Returns the worst, and a text for the table.
-fn summarize(what: &str, mut results: Vec<Duration>) -> (Duration, String) {
+/// Prints all results, and a row whose limit is for the median.
+fn median(what: &str, results: Vec<Duration>, limit: Duration) -> bool {
+    let summary = summarize(what, results);
+    row(what, &summary.text, &format!("median {limit:?}"), summary.median <= limit)
+}
+
+struct Summary {
+    median: Duration,
+    worst: Duration,
+    /// Both, for the table.
+    text: String,
+}
+
+/// Prints all results.
+fn summarize(what: &str, mut results: Vec<Duration>) -> Summary {
     results.sort_unstable();
     println!("  {what}: {results:.0?}");
     let (median, worst) = (results[results.len() / 2], results[results.len() - 1]);
-    (worst, format!("{}ms (median {}ms)", worst.as_millis(), median.as_millis()))
+    Summary { median, worst, text: format!("{}ms (median {}ms)", worst.as_millis(), median.as_millis()) }
 }
 
 /// Asks the LAN for a vip until a node answers.
