@@ -16,6 +16,7 @@
 #   recording  the program that records the demo
 #   publish  the clients of registries and of GitHub
 #   kernel QEMU, and Debian's kernel for its guest
+#   compare  the program that draws the picture of `make compare`
 #
 # The script never removes a package. If a new package would replace an installed one, the script reports this.
 set -euo pipefail
@@ -291,6 +292,9 @@ kernel)
     [[ $(uname -m) == x86_64 ]] || fail 'the guest runs the programs of this machine, so this machine must be x86-64'
     debian_packages "${kernel_needs[@]}"
     guest_kernel
+    ;;
+compare)
+    debian_packages gnuplot=gnuplot-nox
     ;;
 build)
     debian_packages "${build_needs[@]}"

@@ -1,4 +1,4 @@
-//! `make compare` measures ironlb and MetalLB back to back, and prints the table of the README.
+//! `make compare` measures ironlb and MetalLB back to back, prints the table of the README, and draws its picture.
 //!
 //! The arguments are the directory with MetalLB's files, and the number of runs. `docs/tested.md` explains both.
 //!
@@ -10,10 +10,12 @@ mod table;
 mod workload;
 
 use std::num::NonZeroUsize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use ironlb_e2e::cluster::TestCluster;
+use ironlb_e2e::release;
 use ironlb_lab::{Lifetime, Sandbox, SiteSpec, sandbox};
 
 use crate::product::Product;
@@ -39,13 +41,28 @@ async fn compare(sandbox: &Sandbox, directory: &Path, runs: NonZeroUsize) -> Res
         metallb.push(measure_on_new_site(sandbox, Product::MetalLb { directory }, run).await?);
         ironlb.push(measure_on_new_site(sandbox, Product::Ironlb, run).await?);
         println!("\nThe medians after run {run} of {runs}:\n\n{}", table::markdown(&ironlb, &metallb));
+        let picture = draw_failover(&records(Product::Ironlb, run), &records(Product::MetalLb { directory }, run))?;
+        println!("\nThe picture of the failover in this run is {}", picture.display());
     }
     Ok(())
 }
 
+/// The directory of the clients' logs.
+fn records(product: Product<'_>, run: usize) -> PathBuf {
+    std::env::temp_dir().join(format!("ironlb-compare/{}-{run}", product.name()))
+}
+
+/// Draws the picture from the clients' logs in these directories, and returns its path.
+fn draw_failover(ironlb: &Path, metallb: &Path) -> Result<PathBuf> {
+    let picture = ironlb.join("failover.svg");
+    let script = release::checkout("tests/e2e/src/bin/compare/failover.gnuplot");
+    let status = Command::new("gnuplot").arg("-c").args([&script, &picture]).args([ironlb, metallb]).status();
+    ensure!(status.context("gnuplot")?.success(), "gnuplot could not draw {}", picture.display());
+    Ok(picture)
+}
+
 async fn measure_on_new_site(sandbox: &Sandbox, product: Product<'_>, run: usize) -> Result<Figures> {
-    let name = product.name();
-    let records = std::env::temp_dir().join(format!("ironlb-compare/{name}-{run}"));
+    let (name, records) = (product.name(), records(product, run));
     println!("\n{name}, run {run}; the clients' logs are in {}", records.display());
     let cluster = TestCluster::without_ironlb(sandbox, SiteSpec::new(3).clients(2), &[], &records).await?;
 
