@@ -32,6 +32,7 @@ LAB_IMAGES = $(CARGO_TARGET_DIR)/image/lab
 export IRONLB_IMAGES ?= $(abspath $(LAB_IMAGES))
 endif
 RELEASE_IMAGES = $(abspath $(dir $(LAB_IMAGES))bench)
+ARM64_IMAGES = $(abspath $(dir $(LAB_IMAGES))test-arm64)
 # `make demo KEEP=1` does not remove the cluster.
 export KEEP
 # If no site can run on this machine, `make demo` and `make test` do what they can without one. So does `make test` if it cannot download
@@ -248,7 +249,7 @@ chaos: prerequisites prerequisites-rest lab-bin lab-images ## random faults on a
 
 # The guest is slow, so it needs the release build.
 .PHONY: test-kernel
-test-kernel: platform-site prerequisites-image lab-bin lab-images ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there
+test-kernel: platform-site lab-bin lab-images prerequisites-image ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there
 	@scripts/prerequisites.sh kernel
 	@$(PART) 'release images' scripts/images.sh release '$(RELEASE_IMAGES)' ironlb backend pause
 ifeq ($(SITE),1)
@@ -257,6 +258,14 @@ ifeq ($(SITE),1)
 else
 	@IRONLB_IMAGES='$(RELEASE_IMAGES)' $(PART) 'the guest as a node' scripts/with-lab.sh $(BUILT)/kernel
 endif
+
+# The guest runs the binary of a release. The other node has the lab's usual image.
+.PHONY: test-arm64
+test-arm64: platform-site lab-bin lab-images ## a speaker and a controller for arm64, on Debian's kernel in QEMU
+	@scripts/prerequisites.sh image arm64
+	@scripts/prerequisites.sh arm64
+	@ARCHITECTURES=arm64 $(PART) 'release build for arm64' scripts/images.sh release '$(ARM64_IMAGES)' ironlb plugin
+	@$(PART) 'the guest as a node' scripts/with-lab.sh $(BUILT)/kernel arm64 '$(ARM64_IMAGES)/arm64/kubectl-ironlb'
 
 ##@ More demos
 
@@ -300,7 +309,7 @@ bench: prerequisites prerequisites-rest prerequisites-image ## run the benchmark
 
 # The files are checked first, because the release build takes long.
 .PHONY: compare metallb-files
-compare: metallb-files platform-site prerequisites-image lab-bin lab-images ## measure ironlb and MetalLB for the README's table and picture; METALLB=directory, RUNS=3
+compare: metallb-files platform-site lab-bin lab-images prerequisites-image ## measure ironlb and MetalLB for the README's table and picture; METALLB=directory, RUNS=3
 	@scripts/prerequisites.sh compare
 	@$(PART) 'release images' scripts/images.sh release '$(RELEASE_IMAGES)' ironlb backend pause
 	@IRONLB_IMAGES='$(RELEASE_IMAGES)' $(PART) 'comparison' scripts/with-lab.sh $(BUILT)/compare "$$(realpath '$(METALLB)')" '$(RUNS)'

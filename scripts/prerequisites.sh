@@ -16,6 +16,7 @@
 #   recording  the program that records the demo
 #   publish  the clients of registries and of GitHub
 #   kernel QEMU, and Debian's kernel for its guest
+#   arm64  the same for a guest with arm64, and the programs of that guest
 #   compare  the program that draws the picture of `make compare`
 #
 # The script never removes a package. If a new package would replace an installed one, the script reports this.
@@ -60,8 +61,12 @@ lab_needs=(
     conntrack=conntrack tcpdump=tcpdump arping=iputils-arping ping=iputils-ping ndisc6=ndisc6 ps=procps
 )
 rest_needs=(bird=bird2 gobgpd=gobgpd bgpctl=openbgpd prometheus=prometheus promtool=prometheus)
-# The guest of scripts/guest.sh runs the programs of this machine, also its systemd.
-kernel_needs=(qemu-system-x86_64=qemu-system-x86 depmod=kmod ipset=ipset /lib/systemd/systemd=systemd xz=xz-utils)
+guest_needs=(cpio=cpio depmod=kmod xz=xz-utils)
+# With amd64, the guest of scripts/guest.sh runs the programs of this machine, also its systemd.
+kernel_needs=("${guest_needs[@]}" qemu-system-x86_64=qemu-system-x86 ipset=ipset /lib/systemd/systemd=systemd)
+arm64_needs=("${guest_needs[@]}" qemu-system-aarch64=qemu-system-arm)
+# The packages inside the guest with arm64.
+arm64_programs=(base-files bash coreutils curl dash grep iproute2 kmod nftables procps systemd util-linux)
 # The lab starts these programs itself, so the services of their packages need not run on this machine.
 services=(containerd frr bird gobgpd openbgpd prometheus)
 # Those of them that did not exist before this script ran.
@@ -267,23 +272,47 @@ announce_demo() {
     echo 'The cluster runs in namespaces of its own. It changes nothing in the network of this machine.'
 }
 
-# Unpacks the packages into the cache. An installation would change the kernel that this machine boots.
-guest_kernel() {
-    local directory=$cache/kernel package
-    [[ ! -d $directory ]] || return 0
-    say "downloading Debian's kernel and BusyBox into $directory (70 MB; they are not installed)"
-    update_package_lists
-    package=$(apt-cache depends linux-image-amd64 | awk '$1 == "Depends:" && $2 ~ /^linux-image-/ { print $2 }') || true
-    [[ $package ]] || fail 'apt knows no package linux-image-amd64: the guest needs the kernel of Debian'
-    rm -rf "$directory.new" && mkdir -p "$directory.new"
-    (cd "$directory.new" && quietly apt-get download "$package" busybox-static) || fail "apt-get could not download $package"
+# unpack_packages ARCHITECTURE DIRECTORY PACKAGE...: unpacks Debian's packages and their dependencies into a new directory. An
+# installation would change the kernel that this machine boots.
+unpack_packages() {
+    local directory=$2 package
+    rm -rf "$directory" && mkdir -p "$directory"/{apt/lists/partial,usr/bin,usr/lib,usr/sbin}
+    # With lists of its own, apt needs no second architecture on this machine.
+    local apt=(apt_get -o "APT::Architecture=$1" -o "APT::Architectures=$1" -o "Dir::State=$directory/apt"
+        -o "Dir::Cache=$directory/apt" -o Dir::State::status=/dev/null)
+    quietly "${apt[@]}" update && quietly "${apt[@]}" install --yes --download-only --no-install-recommends "${@:3}" \
+        || fail "apt-get could not download Debian's packages for $1: ${*:3}"
     # Debian 13 has its files below /usr, Debian 12 does not.
-    mkdir -p "$directory.new"/usr/{bin,lib} && ln -s usr/bin usr/lib "$directory.new"
-    for package in "$directory.new"/*.deb; do
-        dpkg-deb --fsys-tarfile "$package" | tar --extract --keep-directory-symlink --directory "$directory.new"
-        rm "$package"
+    ln -s usr/bin usr/lib usr/sbin "$directory"
+    for package in "$directory"/apt/archives/*.deb; do
+        dpkg-deb --fsys-tarfile "$package" | tar --extract --keep-directory-symlink --directory "$directory"
     done
+    rm -rf "$directory/apt"
+}
+
+# guest_kernel ARCHITECTURE
+guest_kernel() {
+    local directory=$cache/kernel-$1
+    [[ ! -d $directory ]] || return 0
+    say "downloading Debian's kernel and BusyBox into $directory (100 MB; they are not installed)"
+    unpack_packages "$1" "$directory.new" "linux-image-$1" busybox-static
     depmod --basedir "$directory.new" "$(ls "$directory.new/lib/modules")"
+    mv "$directory.new" "$directory"
+}
+
+# The root directory of the guest with arm64. Debian has no kube-proxy, so it is built from the source of the lab's newest Kubernetes.
+arm64_root() {
+    local directory=$cache/root-arm64
+    [[ ! -d $directory ]] || return 0
+    say "downloading the programs of the guest into $directory, and building kube-proxy with Go (about 5 minutes, without output)"
+    unpack_packages arm64 "$directory.new" "${arm64_programs[@]}"
+    # shellcheck source=scripts/go.sh
+    . scripts/go.sh
+    mkdir "$directory.new/build"
+    use_go tests/controlplane "$directory.new/build"
+    quietly env -C tests/controlplane GOARCH=arm64 go build -o "$directory.new/usr/local/bin/" k8s.io/kubernetes/cmd/kube-proxy \
+        || fail 'kube-proxy could not be built for arm64 (see above)'
+    rm -rf "$directory.new/build"
     mv "$directory.new" "$directory"
 }
 
@@ -291,7 +320,12 @@ case ${1:-} in
 kernel)
     [[ $(uname -m) == x86_64 ]] || fail 'the guest runs the programs of this machine, so this machine must be x86-64'
     debian_packages "${kernel_needs[@]}"
-    guest_kernel
+    guest_kernel amd64
+    ;;
+arm64)
+    debian_packages "${arm64_needs[@]}"
+    guest_kernel arm64
+    arm64_root
     ;;
 compare)
     debian_packages gnuplot=gnuplot-nox

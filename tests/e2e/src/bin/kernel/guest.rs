@@ -7,6 +7,7 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -39,21 +40,28 @@ pub(crate) struct Guest {
 
 impl Guest {
     /// Cuts the power of the node and boots the guest. Its interfaces are on the LAN and have no addresses.
-    pub(crate) async fn replace(ns: &TestNamespace<'_>, node: &Node) -> Result<Self> {
+    ///
+    /// With `arm64_binary`, the guest has that architecture, and runs this binary instead of the one in the pod.
+    pub(crate) async fn replace(ns: &TestNamespace<'_>, node: &Node, arm64_binary: Option<&Path>) -> Result<Self> {
         fs::create_dir_all(DIRECTORY)?;
         write_speaker(ns, node).await?;
         node.cut_power().await?;
 
         let switch = ns.cluster().site.netns(SWITCH);
         let mut command = Command::new(release::checkout("scripts/guest.sh"));
+        if let Some(binary) = arm64_binary {
+            fs::copy(binary, format!("{DIRECTORY}/ironlb")).with_context(|| binary.display().to_string())?;
+            command.env("GUEST", "arm64");
+        }
         command.args([SHELL, "-monitor", &format!("unix:{DIRECTORY}/monitor,server,nowait")]);
         for (number, mac) in NICS.iter().enumerate() {
             let port = format!("guest{number}");
             switch.exec(&["ip", "tuntap", "add", &port, "mode", "tap"]).await?;
             switch.exec(&["ip", "link", "set", &port, "master", "br0", "up"]).await?;
             command.args(["-netdev", &format!("tap,id=eth{number},ifname={port},script=no,downscript=no")]);
-            // A bond takes only interfaces that know their speed.
-            command.args(["-device", &format!("virtio-net-pci,netdev=eth{number},mac={mac},speed=1000,duplex=full")]);
+            // A bond takes only interfaces that know their speed. The default ROM is in a package that may be missing.
+            let device = format!("virtio-net-pci,netdev=eth{number},mac={mac},speed=1000,duplex=full,romfile=");
+            command.args(["-device", &device]);
         }
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut qemu = switch.run(|| command.spawn())?.context("scripts/guest.sh")?;
@@ -106,6 +114,15 @@ impl Guest {
         self.restart("speaker", &format!("sh {DIRECTORY}/speaker.sh")).await
     }
 
+    /// Starts a controller with this pod name, and the permissions of the chart. The speaker must run already.
+    pub(crate) async fn start_controller(&self, ns: &TestNamespace<'_>, name: &str) -> Result<()> {
+        let kubeconfig = write_kubeconfig(ns, "controller", &[]).await?;
+        // The speaker has the default port and socket.
+        let own = "--metrics-address=127.0.0.1:7488 --admin-socket=/run/controller.sock";
+        self.restart("controller", &format!("ironlb controller --kubeconfig={kubeconfig} --pod-name={name} {own}"))
+            .await
+    }
+
     /// Plugs in or pulls out the cable of an interface. The guest sees its carrier change.
     pub(crate) fn cable(&self, nic: &str, plugged: bool) -> Result<()> {
         let mut monitor = UnixStream::connect(format!("{DIRECTORY}/monitor")).context("the monitor of QEMU")?;
@@ -123,16 +140,24 @@ async fn write_speaker(ns: &TestNamespace<'_>, node: &Node) -> Result<()> {
     let pod = release::pods(ns.cluster(), "speaker").await?.remove(&container.pod).context("the speaker's pod")?;
     let (name, uid) = (pod.name_any(), pod.uid().unwrap_or_default());
     let arguments = pod.spec.and_then(|spec| spec.containers.into_iter().next()?.args).unwrap_or_default().join(" ");
-    let bound = ["--bound-object-kind=Pod", "--bound-object-name", &name, "--duration=24h"];
-    let create = [["create", "token", "ironlb-speaker", "--namespace", NAMESPACE].as_slice(), &bound].concat();
-    let token = ns.cluster().site.kubectl(&create).await?;
-    fs::write(format!("{DIRECTORY}/speaker.conf"), ns.kubeconfig_of(&token).await?)?;
+    let kubeconfig =
+        write_kubeconfig(ns, "speaker", &["--bound-object-kind=Pod", "--bound-object-name", &name]).await?;
     let script = format!(
-        "export KUBECONFIG={DIRECTORY}/speaker.conf NODE_NAME={} POD_NAME={name} POD_UID={uid}
+        "export KUBECONFIG={kubeconfig} NODE_NAME={} POD_NAME={name} POD_UID={uid}
          exec /usr/local/bin/ironlb {arguments}",
         node.name()
     );
     Ok(fs::write(format!("{DIRECTORY}/speaker.sh"), script)?)
+}
+
+/// Writes a kubeconfig for the ServiceAccount of a component, and returns its path. `options` are for the token.
+async fn write_kubeconfig(ns: &TestNamespace<'_>, component: &str, options: &[&str]) -> Result<String> {
+    let account = format!("ironlb-{component}");
+    let create = [&["create", "token", &account, "--namespace", NAMESPACE, "--duration=24h"], options].concat();
+    let token = ns.cluster().site.kubectl(&create).await?;
+    let path = format!("{DIRECTORY}/{component}.conf");
+    fs::write(&path, ns.kubeconfig_of(&token).await?)?;
+    Ok(path)
 }
 
 /// Renews the Lease of a node, as its kubelet would. Returns only with an error.

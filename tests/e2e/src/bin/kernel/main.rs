@@ -5,8 +5,10 @@
 //! controller, the back end and a second speaker. Emulation is slow, so the hellos are slow too, and no step checks a
 //! time.
 //!
-//! With the argument `power-cut`, this program itself runs in the guest ([`power_cut`]).
+//! With the argument `power-cut`, this program itself runs in the guest ([`power_cut`]). With `arm64 BINARY`, the guest
+//! has that architecture ([`arm64`]).
 
+mod arm64;
 mod guest;
 mod power_cut;
 
@@ -16,14 +18,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use ironlb_api::names::{annotation, condition};
 use ironlb_e2e::cluster::{CLIENT, TestCluster};
 use ironlb_e2e::long_connection::BusyConnections;
 use ironlb_e2e::namespace::TestNamespace;
 use ironlb_e2e::{evidence, manifests, owner, release, row};
 use ironlb_lab::arp::ArpQuery;
-use ironlb_lab::{Lifetime, PATIENCE, Sandbox, SiteSpec, sandbox, stray, wait_for};
+use ironlb_lab::{Lifetime, PATIENCE, Sandbox, SiteSpec, Software, sandbox, stray, wait_for};
 use serde_json::json;
 
 use crate::guest::{Guest, NICS};
@@ -43,46 +45,40 @@ const TAGGED: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(10, 100, 0, 131)), IpAddr::V6(Ipv6Addr::new(0xfd00, 0x100, 0, 0, 0, 0, 0, 0x131))];
 
 fn main() -> Result<()> {
-    let is_in_guest = std::env::args().nth(1).is_some_and(|argument| argument == "power-cut");
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let is_in_guest = arguments == ["power-cut"];
     let sandbox = sandbox::enter(if is_in_guest { Lifetime::UntilTakenDown } else { Lifetime::OfTheCommand })?;
     let records = std::env::temp_dir().join("ironlb-kernel");
     let runtime = tokio::runtime::Runtime::new()?;
-    let outcome = if is_in_guest {
-        runtime.block_on(power_cut::run(&sandbox, &records))
-    } else {
-        runtime.block_on(run(&sandbox, &records))
+    let outcome = match arguments.as_slice() {
+        [] => runtime.block_on(run(&sandbox, &records, None)),
+        [architecture, binary] if architecture == "arm64" => {
+            runtime.block_on(run(&sandbox, &records, Some(Path::new(binary))))
+        }
+        _ if is_in_guest => runtime.block_on(power_cut::run(&sandbox, &records)),
+        _ => bail!("usage: kernel [power-cut | arm64 BINARY]"),
     };
     // Commands that still wait must not delay the end.
     runtime.shutdown_background();
     outcome
 }
 
-async fn run(sandbox: &Sandbox, records: &Path) -> Result<()> {
-    let cluster = TestCluster::with_ironlb(sandbox, SiteSpec::new(2).clients(2), VALUES, records).await?;
+async fn run(sandbox: &Sandbox, records: &Path, arm64_binary: Option<&Path>) -> Result<()> {
+    let spec = SiteSpec::new(2).clients(2).router_with_client(Software::Frr);
+    let cluster = TestCluster::with_ironlb(sandbox, spec, VALUES, records).await?;
     let ns = TestNamespace::create(&cluster, "kernel", 0).await?;
     let node = cluster.site.node(2);
     cluster.site.kubectl(&["cordon", node.name()]).await?;
     ns.deploy_web(1).await?;
     cluster.site.uncordon(node.name()).await?;
-    let guest = Guest::replace(&ns, node).await?;
-    ns.print(&format!("{} is a guest with {}", node.name(), guest.run("uname -srv").await?));
+    let guest = Guest::replace(&ns, node, arm64_binary).await?;
+    ns.print(&format!("{} is a guest with {}", node.name(), guest.run("uname -srvm").await?));
     let steps = async {
-        ipvs(&ns, &guest).await?;
-        tables(&ns, &guest, &["forward", "ping", "reject"]).await?;
-        connections(&ns).await?;
-        bond(&ns, &guest, "none").await?;
-        vlans(&ns, &guest, "bond0").await?;
-        bond(&ns, &guest, "active").await?;
-        // The kernel gives the frames of a VLAN also to the sockets on its interface, but not to those on its bond.
         connect(&guest, None).await?;
-        vlans(&ns, &guest, "eth0").await?;
-        return_path(&ns, &guest, "IPVS").await?;
-        // With IPVS, the speaker does not load the table `retry`.
-        start_proxy(&guest, "iptables", true).await?;
-        tables(&ns, &guest, &["forward", "retry", "ping", "reject"]).await?;
-        guest.run("ip link delete kube-ipvs0").await?;
-        return_path(&ns, &guest, "iptables").await?;
-        hellos_in_vlan(&ns, &guest).await
+        let settings = "modprobe --all br_netfilter nf_conntrack
+                        sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1";
+        guest.run(settings).await?;
+        if arm64_binary.is_some() { arm64::steps(&ns, &guest).await } else { steps(&ns, &guest).await }
     };
     let outcome = tokio::select! {
         outcome = cluster.site.watch(steps) => outcome,
@@ -96,15 +92,31 @@ async fn run(sandbox: &Sandbox, records: &Path) -> Result<()> {
     outcome
 }
 
+async fn steps(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
+    ipvs(ns, guest).await?;
+    tables(ns, guest, &["forward", "ping", "reject"]).await?;
+    connections(ns).await?;
+    bond(ns, guest, "none").await?;
+    vlans(ns, guest, "bond0").await?;
+    bond(ns, guest, "active").await?;
+    // The kernel gives the frames of a VLAN also to the sockets on its interface, but not to those on its bond.
+    connect(guest, None).await?;
+    vlans(ns, guest, "eth0").await?;
+    return_path(ns, guest, "IPVS").await?;
+    // With IPVS, the speaker does not load the table `retry`.
+    start_proxy(guest, "iptables", true).await?;
+    tables(ns, guest, &["forward", "retry", "ping", "reject"]).await?;
+    guest.run("ip link delete kube-ipvs0").await?;
+    return_path(ns, guest, "iptables").await?;
+    hellos_in_vlan(ns, guest).await
+}
+
 /// OpenELB's recipe: set `ipvs.strictARP` in the configuration of kube-proxy, and restart kube-proxy.
 async fn ipvs(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
     let cluster = ns.cluster();
     // The speaker of the guest does not run yet, so node 1 becomes the owner.
     serve(ns, "web", VIPS).await?;
-    connect(guest, None).await?;
-    let settings = "modprobe --all br_netfilter nf_conntrack ip_vs ip_vs_rr
-                    sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1";
-    guest.run(settings).await?;
+    guest.run("modprobe --all ip_vs ip_vs_rr").await?;
     start_proxy(guest, "ipvs", false).await?;
     wait_until_owned(ns, "n1", VIPS).await?;
     guest.start_speaker().await?;
@@ -158,7 +170,7 @@ async fn connections(ns: &TestNamespace<'_>) -> Result<()> {
         client_sends_to(ns, site.node_named(to)?.mac()).await?;
         let broken = open.broken(PATIENCE).await;
         ensure!(broken.is_empty(), "after the move to {to}: {broken:#?}");
-        ns.print(&format!("IPVS: a cordon moves the vips to {to}, and all {} open connections work", open.count()));
+        ns.print(&format!("a cordon moves the vips to {to}, and all {} open connections work", open.count()));
         for vip in VIPS {
             let reset = tokio::time::timeout(PATIENCE, stray::send_until_reset(&client, (vip, 80).into()));
             reset.await.with_context(|| format!("no RST from {vip}"))??;
@@ -166,7 +178,7 @@ async fn connections(ns: &TestNamespace<'_>) -> Result<()> {
             let closed = client.run(|| TcpStream::connect((vip, 81)))?.map_err(|error| error.kind());
             ensure!(matches!(closed, Err(ErrorKind::ConnectionRefused)), "port 81 of {vip} gives {closed:?}");
         }
-        ns.print(&format!("IPVS: on {to}, the vips reset unknown connections, answer ping and refuse other ports"));
+        ns.print(&format!("on {to}, the vips reset unknown connections, answer ping and refuse other ports"));
         site.uncordon(from).await?;
     }
     Ok(())
@@ -387,7 +399,8 @@ async fn start_proxy(guest: &Guest, mode: &str, strict_arp: bool) -> Result<()> 
         "ipvs": {"strictARP": strict_arp},
     });
     guest.run(&format!("echo '{config}' >/run/config.conf")).await?;
-    guest.restart("kube-proxy", "$IRONLB_LAB_BIN/kube-proxy --config /run/config.conf").await?;
+    // A guest with arm64 does not have the lab's directory, but a kube-proxy of its own.
+    guest.restart("kube-proxy", "env \"PATH=$IRONLB_LAB_BIN:$PATH\" kube-proxy --config /run/config.conf").await?;
     // kube-proxy writes the rules of IPv6 after those of IPv4, and IPVS needs over 20 s for each under emulation. In
     // between, IPVS forwards IPv6 connections without masquerading them, so they hang.
     let has_rules = "until curl -sf http://127.0.0.1:10249/metrics \
