@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use futures::TryFutureExt;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use ironlb_api::names::{annotation, condition, label, manager};
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, WatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
@@ -135,14 +136,13 @@ impl ServiceGroup {
     /// from a watch.
     ///
     /// # Errors
-    /// Another number of Services has an address, or the API server refuses a request or ends the watch.
+    /// Another number of Services has an address, or the API server refuses.
     pub async fn repeat_writes(&self, count: usize, round: u8) -> Result<Duration> {
         let all: Api<Service> = Api::all(self.client.clone());
         let listed = all.list(&ListParams::default().labels(label::EIP)).await?;
         ensure!(listed.items.len() == count, "{} of {count} Services have an address", listed.items.len());
         let version = listed.metadata.resource_version.context("the version of the list")?;
         let patches: Vec<Value> = listed.items.iter().map(|service| patch(service, round)).collect::<Result<_>>()?;
-        let events = all.watch(&WatchParams::default().disable_bookmarks(), &version).await?;
 
         let begun = Instant::now();
         let written = stream::iter(listed.items.iter().zip(&patches)).map(|(service, patch)| async move {
@@ -152,11 +152,26 @@ impl ServiceGroup {
             let params = PatchParams { field_manager: Some(manager::CONTROLLER.to_owned()), ..PatchParams::default() };
             api.patch_status(&service.name_any(), &params, &Patch::Strategic(patch)).await.map(drop)
         });
-        let seen = events.take(count).try_fold(0, async |seen, _| Ok(seen + 1));
-        let ((), seen) = tokio::try_join!(written.buffer_unordered(WRITES_AT_ONCE).try_collect::<()>(), seen)?;
-        ensure!(seen == count, "the watch has ended after {seen} of {count} writes");
+        let written = written.buffer_unordered(WRITES_AT_ONCE).try_collect::<()>().err_into();
+        tokio::try_join!(written, read_changes(&all, version, count))?;
         Ok(begun.elapsed())
     }
+}
+
+/// Reads this number of changes after `version` from a watch.
+async fn read_changes(services: &Api<Service>, mut version: String, count: usize) -> Result<()> {
+    let mut seen = 0;
+    // The API server ends a watch that is too far behind.
+    while seen < count {
+        let events = services.watch(&WatchParams::default().disable_bookmarks(), &version).await?;
+        let mut events = std::pin::pin!(events.take(count - seen));
+        while let Some(event) = events.try_next().await? {
+            let WatchEvent::Modified(service) = event else { bail!("the watch has sent {event:?}") };
+            version = service.resource_version().context("the version of a Service")?;
+            seen += 1;
+        }
+    }
+    Ok(())
 }
 
 /// The patch with all that the controller has written to this Service. `round` becomes the second byte of the address.
