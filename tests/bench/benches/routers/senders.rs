@@ -47,7 +47,7 @@ struct Limits {
 
 /// Chosen: ironlb should need much less than GoBGP. If BIRD needs much less than ironlb, ironlb probably has a fault.
 const AGAINST_GOBGP: Limits = Limits { cpu_time: 0.5, memory: 0.5 };
-const AGAINST_BIRD: Limits = Limits { cpu_time: 3.0, memory: 2.0 };
+const AGAINST_BIRD: Limits = Limits { cpu_time: 2.0, memory: 2.0 };
 
 pub(crate) async fn compare(network: &Network) -> Result<bool> {
     let [receiver, gobgp, bird] = [1, 2, 3].map(|number| network.router(number));
@@ -102,9 +102,9 @@ fn rows(ironlb: Cost, name: &str, other: Cost, limits: &Limits) -> bool {
         let label = format!("100,000 routes to BIRD: {what} compared with {name}");
         row(&label, &format!("{ratio:.2} x ({both})"), &format!("{limit} x"), ratio <= limit)
     };
-    figure(&format!("100,000 routes to BIRD: time of {name}"), &format!("{:.0?}", other.time));
+    figure(&format!("100,000 routes to BIRD: time of {name}"), &format!("{:.1?}", other.time));
 
-    let both = format!("{:.0?} against {:.0?}", ironlb.cpu_time, other.cpu_time);
+    let both = format!("{:.0?} against {:.1?}", ironlb.cpu_time, other.cpu_time);
     let is_fast = ratio_row("CPU time", ironlb.cpu_time.div_duration_f64(other.cpu_time), both, limits.cpu_time);
     let both = format!("{:.0} against {:.0} MiB", ironlb.memory, other.memory);
     ratio_row("memory", ironlb.memory / other.memory, both, limits.memory) && is_fast
