@@ -7,9 +7,10 @@ set output ARG1
 
 # A log has one line for each request (tests/lab/src/probe.rs). Column 1 is its start in seconds, and column 4 its result.
 set datafile separator tab
-requests(directory, policy) = sprintf("< cat '%s'/lost-link-%s-*.log", directory, policy)
+# The clients stop a moment after the 20 s, and those few requests would give a random point.
+requests(directory, policy) = sprintf("< awk '$1 < 20' '%s'/lost-link-%s-*.log", directory, policy)
 
-# Seconds. Chosen: each step is the mean of 100 requests, half of them TCP and half UDP.
+# Seconds. Chosen: each point is the mean of 100 requests, half of them TCP and half UDP.
 step = 0.5
 middle(start) = (floor(start / step) + 0.5) * step
 percent(result) = result eq "ok" ? 0 : 100
@@ -29,14 +30,10 @@ set multiplot layout 1,2
 do for [policy in "Cluster Local"] {
     set title "externalTrafficPolicy: " . policy
     name = policy eq "Local" ? "local" : "cluster"
-    # `plot` would only warn about a missing log.
-    do for [directory in "ARG2 ARG3"] {
-        stats [*:*] [*:*] requests(value(directory), name) using 1 nooutput
-    }
     # `smooth unique` takes the mean of the points with the same x. The dashes help readers who cannot tell the colors apart.
     plot requests(ARG2, name) using (middle($1)):(percent(strcol(4))) smooth unique \
-            with histeps title "ironlb" linewidth 3 linecolor "#0969da", \
+            with lines title "ironlb" linewidth 3 linecolor "#0969da", \
         requests(ARG3, name) using (middle($1)):(percent(strcol(4))) smooth unique \
-            with histeps title "MetalLB" linewidth 2 dashtype (3,2) linecolor "#b34700"
+            with lines title "MetalLB" linewidth 2 dashtype (3,2) linecolor "#b34700"
 }
 unset multiplot

@@ -56,8 +56,11 @@ fn records(product: Product<'_>, run: usize) -> PathBuf {
 fn draw_failover(ironlb: &Path, metallb: &Path) -> Result<PathBuf> {
     let picture = ironlb.join("failover.svg");
     let script = release::checkout("tests/e2e/src/bin/compare/failover.gnuplot");
-    let status = Command::new("gnuplot").arg("-c").args([&script, &picture]).args([ironlb, metallb]).status();
-    ensure!(status.context("gnuplot")?.success(), "gnuplot could not draw {}", picture.display());
+    let mut gnuplot = Command::new("gnuplot");
+    let output = gnuplot.arg("-c").args([&script, &picture]).args([ironlb, metallb]).output().context("gnuplot")?;
+    // For a missing log, gnuplot only prints a warning.
+    let messages = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success() && messages.is_empty(), "gnuplot could not draw the picture: {messages}");
     Ok(picture)
 }
 
