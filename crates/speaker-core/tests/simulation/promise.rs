@@ -147,13 +147,15 @@ fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
     has_objects && has_speaker(cluster, node) && is_connected(lan) && is_connected(CLUSTER)
 }
 
-/// True if a healthy node could serve the vip from a pod on a healthy node.
-fn is_servable(cluster: &Cluster, vip: IpAddr, lan_of: impl Fn(u32) -> Lan, may_be_drained: bool) -> bool {
+/// True if a healthy node could serve the vip from a pod on a healthy node. A node is only the last resort if it is
+/// drained or lacks kube-proxy's table.
+fn is_servable(cluster: &Cluster, vip: IpAddr, lan_of: impl Fn(u32) -> Lan, may_be_last_resort: bool) -> bool {
     let has_backend = |node: u32| backends(cluster, node, vip).into_iter().any(|to| is_healthy(cluster, to, CLUSTER));
-    let is_allowed = |node: &u32| may_be_drained || cluster.site.nodes[&site::node_name(*node)].drain.is_none();
+    let is_last_resort =
+        |node: u32| cluster.site.nodes[&site::node_name(node)].drain.is_some() || cluster.node(node).lacks_proxy_table;
     cluster
         .all()
-        .filter(is_allowed)
+        .filter(|node| may_be_last_resort || !is_last_resort(*node))
         .any(|node| is_healthy(cluster, node, lan_of(node)) && has_backend(node) && serves(cluster, node, vip))
 }
 
@@ -239,7 +241,7 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
             (sees_lost_carrier(cluster, node, vip) && !cluster.all().any(is_behind)).then_some(AT_ONCE)
         }
         () if sees_lost_carrier(cluster, node, vip) && !past.had_api_outage => Some(NOTICED),
-        // Such an owner may still serve, so no drained node replaces it.
+        // Such an owner may still serve, so no node replaces it as the last resort.
         () if !cluster.reaches_api_server(node) => is_servable(cluster, vip, |_| lan, false).then_some(CUT_OFF),
         () if is_offered_to_unplugged_node(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
         () => (!cluster.network.has_cut(node)).then_some(AT_ONCE),

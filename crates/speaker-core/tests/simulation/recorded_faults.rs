@@ -329,3 +329,25 @@ fn a_speaker_that_is_starting_replaces_an_owner_whose_switch_port_dies() {
 
     assert_promise_holds(|seed| with_two_lans(2, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
 }
+
+/// An owner without the API server may still serve, and a node without kube-proxy's table cannot. So the vip moves only
+/// when the table is back.
+#[test]
+fn an_owner_that_is_cut_off_is_replaced_when_the_other_node_has_the_table_of_kube_proxy() {
+    let vip = ip("192.168.9.0");
+
+    // Either node may be elected, so each is cut off in turn.
+    for (cut_off, with_pod) in [(0, 1), (1, 0)] {
+        let services = [Allocate(vip, TrafficPolicy::Cluster, vec![with_pod])];
+        let steps = [
+            Settle(4_000),
+            Inject(Fault::ProxyTable(with_pod, false)),
+            Inject(dead_port(cut_off, CLUSTER)),
+            Settle(70_000),
+            Inject(Fault::ProxyTable(with_pod, true)),
+            Settle(10_000),
+        ];
+
+        assert_promise_holds(|seed| with_two_lans(2, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
+    }
+}
