@@ -241,8 +241,11 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
             (sees_lost_carrier(cluster, node, vip) && !cluster.all().any(is_behind)).then_some(AT_ONCE)
         }
         () if sees_lost_carrier(cluster, node, vip) && !past.had_api_outage => Some(NOTICED),
-        // Such an owner may still serve, so no node replaces it as the last resort.
-        () if !cluster.reaches_api_server(node) => is_servable(cluster, vip, |_| lan, false).then_some(CUT_OFF),
+        // Such an owner may still serve, so no node replaces it as the last resort, or with a doubtful link.
+        () if !cluster.reaches_api_server(node) => {
+            let may_be_doubtful = past.since_mute_node[lan].is_some_and(|since| since < DOUBTFUL);
+            is_servable(cluster, vip, |_| lan, false).then_some(if may_be_doubtful { DOUBTFUL } else { CUT_OFF })
+        }
         () if is_offered_to_unplugged_node(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
         () => (!cluster.network.has_cut(node)).then_some(AT_ONCE),
     };

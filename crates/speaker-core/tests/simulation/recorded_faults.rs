@@ -351,3 +351,24 @@ fn an_owner_that_is_cut_off_is_replaced_when_the_other_node_has_the_table_of_kub
         assert_promise_holds(|seed| with_two_lans(2, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
     }
 }
+
+/// n0 could not send, so its link is doubtful, and it replaces no owner that may still serve. Without n1, it has too few
+/// nodes to probe, so the doubt ends only after two minutes.
+#[test]
+fn an_owner_that_is_cut_off_is_replaced_when_the_link_of_the_other_node_is_good_again() {
+    let vip = ip("192.168.9.0");
+    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![0])];
+    let port = |sends| Port { node: 0, lan: FRONT, sends, receives: true };
+    let steps = [
+        Settle(4_000),
+        Inject(port(false)),
+        Settle(25_000),
+        Inject(dead_port(1, FRONT)),
+        Wait(100),
+        Inject(port(true)),
+        Inject(dead_port(2, CLUSTER)),
+        Settle(70_000),
+    ];
+
+    assert_promise_holds(|seed| with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
+}
