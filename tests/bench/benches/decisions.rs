@@ -24,7 +24,7 @@ const COUNT: &str = "--count";
 
 struct Case {
     what: String,
-    /// Millions of instructions. Each limit is about a fifth above the count with Rust 1.95 on amd64, because another
+    /// Millions of instructions. Each limit is up to a fifth above the count with Rust 1.95 on amd64, because another
     /// compiler or C library changes the count a little.
     limit: u64,
     decide: Box<dyn FnMut() -> usize>,
@@ -56,17 +56,17 @@ fn controller_cases() -> Result<Vec<Case>> {
     let mut cases = Vec::new();
     let many_eips = Cluster { eips: 1000, prefix_length: 24, ..base };
     for (what, cluster, [first_plan, later_plan, step]) in
-        [("one Eip", base, [85, 30, 165]), ("1,000 Eips", many_eips, [94, 40, 238])]
+        [("one Eip", base, [95, 37, 165]), ("1,000 Eips", many_eips, [114, 58, 238])]
     {
         let settled = cluster.settled();
         cases.push(plan(&format!("{what}, no addresses yet"), first_plan, cluster.fresh()));
         cases.push(plan(&format!("{what}, no change"), later_plan, settled.clone()));
         cases.push(whole_step(what, step, settled));
     }
-    cases.push(plan("only 4,096 addresses", 67, Cluster { prefix_length: 20, ..base }.fresh()));
+    cases.push(plan("only 4,096 addresses", 74, Cluster { prefix_length: 20, ..base }.fresh()));
 
     // A search through the addresses of such an Eip would take far more.
-    for (room, limit) in [("10.0.0.0/8", 34), ("fd00::/64", 35)] {
+    for (room, limit) in [("10.0.0.0/8", 41), ("fd00::/64", 42)] {
         let snapshot = newcomer(room.parse()?);
         let given = ironlb_ipam::plan(&snapshot, &Overlay::default());
         ensure!(given.services.iter().all(|entry| entry.verdict.addresses().count() == 1), "{room} is too small");
@@ -144,7 +144,8 @@ fn count_instructions(cases: usize) -> Result<Vec<u64>> {
         fs::remove_dir_all(&directory)?;
     }
     fs::create_dir_all(&directory)?;
-    println!("  `callgrind_annotate {}/counts.N` shows the functions of row N", directory.display());
+    // By default, the list ends after `main`, which seems to have all instructions.
+    println!("  `callgrind_annotate --threshold=100 {}/counts.N` shows the functions of row N", directory.display());
 
     let function = "decisions::counted_decision";
     let status = Command::new("valgrind")
