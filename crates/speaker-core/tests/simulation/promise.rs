@@ -164,15 +164,20 @@ fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
 }
 
-/// True if a node with a ready pod of the later Service has lost its cluster link, and sends hellos on its other LAN.
-/// It cannot report the loss, so a shared vip is offered to it until its pods are no longer ready.
-fn is_offered_to_unplugged_node(cluster: &Cluster, vip: IpAddr) -> bool {
+/// True if a node with a ready pod of the later Service still counts as alive, but takes no offer of the shared vip.
+fn is_offered_in_vain(cluster: &Cluster, vip: IpAddr) -> bool {
     let Some(endpoints) = later_service(cluster, vip).and_then(|later| cluster.site.endpoints.get(&later.id)) else {
         return false;
     };
     let mut with_pod = cluster.all().filter(|node| endpoints.usable_on(&site::node_name(*node), IpFamily::V4));
-    lan_of(vip) == CLUSTER
-        && with_pod.any(|node| cluster.node(node).is_unplugged[CLUSTER] && cluster.node(node).has_front)
+    with_pod.any(|node| {
+        let state = cluster.node(node);
+        // It sends hellos on its other LAN, and cannot report the loss. This lasts until its pods are no longer ready.
+        let is_unplugged = lan_of(vip) == CLUSTER && state.is_unplugged[CLUSTER] && state.has_front;
+        // It may not know of its pods. This lasts until it counts as cut off.
+        let is_behind = !cluster.reaches_api_server(node) && cluster.is_running(node) && state.view != cluster.site;
+        is_unplugged || is_behind
+    })
 }
 
 /// A limit of `docs/eip.md`: with a `can_reach` target behind a router, no fault of a living owner moves the vip.
@@ -246,12 +251,12 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
             let may_be_doubtful = past.since_mute_node[lan].is_some_and(|since| since < DOUBTFUL);
             is_servable(cluster, vip, |_| lan, false).then_some(if may_be_doubtful { DOUBTFUL } else { CUT_OFF })
         }
-        () if is_offered_to_unplugged_node(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
+        () if is_offered_in_vain(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
         () => (!cluster.network.has_cut(node)).then_some(AT_ONCE),
     };
     let mut failing = owners.into_iter().filter(|node| !serves(cluster, *node, vip));
     // Each text is timed separately, so the short limit starts when the offer ends.
-    let cause = if is_offered_to_unplugged_node(cluster, vip) { " during a failed handover" } else { "" };
+    let cause = if is_offered_in_vain(cluster, vip) { " during a failed handover" } else { "" };
     failing.find_map(|node| Some((format!("n{node} answers and does not serve{cause}"), limit(node)?)))
 }
 
