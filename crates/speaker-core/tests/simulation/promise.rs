@@ -169,14 +169,17 @@ fn is_offered_in_vain(cluster: &Cluster, vip: IpAddr) -> bool {
     let Some(endpoints) = later_service(cluster, vip).and_then(|later| cluster.site.endpoints.get(&later.id)) else {
         return false;
     };
+    let lan = lan_of(vip);
     let mut with_pod = cluster.all().filter(|node| endpoints.usable_on(&site::node_name(*node), IpFamily::V4));
     with_pod.any(|node| {
         let state = cluster.node(node);
         // It sends hellos on its other LAN, and cannot report the loss. This lasts until its pods are no longer ready.
-        let is_unplugged = lan_of(vip) == CLUSTER && state.is_unplugged[CLUSTER] && state.has_front;
+        let is_unplugged = lan == CLUSTER && state.is_unplugged[CLUSTER] && state.has_front;
         // It may not know of its pods. This lasts until it counts as cut off.
-        let is_behind = !cluster.reaches_api_server(node) && cluster.is_running(node) && state.view != cluster.site;
-        is_unplugged || is_behind
+        let is_behind = !cluster.reaches_api_server(node) && state.view.endpoints != cluster.site.endpoints;
+        let is_heard = cluster.is_running(node) && cluster.connects(lan, node, GATEWAY);
+        let is_owner = cluster.answering(lan, vip).any(|owner| owner == node);
+        is_unplugged || (is_behind && is_heard && !is_owner)
     })
 }
 
