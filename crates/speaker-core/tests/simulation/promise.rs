@@ -164,8 +164,8 @@ fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
 }
 
-/// True if a node with a ready pod of the later Service still counts as alive, but takes no offer of the shared vip.
-fn is_offered_in_vain(cluster: &Cluster, vip: IpAddr) -> bool {
+/// True if a node with a ready pod of the later Service still counts as alive, but does not claim the offered vip.
+fn is_offer_ignored(cluster: &Cluster, vip: IpAddr) -> bool {
     let Some(endpoints) = later_service(cluster, vip).and_then(|later| cluster.site.endpoints.get(&later.id)) else {
         return false;
     };
@@ -173,13 +173,13 @@ fn is_offered_in_vain(cluster: &Cluster, vip: IpAddr) -> bool {
     let mut with_pod = cluster.all().filter(|node| endpoints.usable_on(&site::node_name(*node), IpFamily::V4));
     with_pod.any(|node| {
         let state = cluster.node(node);
-        // It sends hellos on its other LAN, and cannot report the loss. This lasts until its pods are no longer ready.
+        // The node cannot report its lost link, and its hellos continue on its other LAN. Its pods stay ready for a while.
         let is_unplugged = lan == CLUSTER && state.is_unplugged[CLUSTER] && state.has_front;
-        // It may not know of its pods. This lasts until it counts as cut off.
-        let is_behind = !cluster.reaches_api_server(node) && state.view.endpoints != cluster.site.endpoints;
+        // The node may not know that it has these pods. The offer ends when the node counts as cut off.
+        let has_old_endpoints = !cluster.reaches_api_server(node) && state.view.endpoints != cluster.site.endpoints;
         let is_heard = cluster.is_running(node) && cluster.connects(lan, node, GATEWAY);
         let is_owner = cluster.answering(lan, vip).any(|owner| owner == node);
-        is_unplugged || (is_behind && is_heard && !is_owner)
+        is_unplugged || (has_old_endpoints && is_heard && !is_owner)
     })
 }
 
@@ -254,12 +254,12 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
             let may_be_doubtful = past.since_mute_node[lan].is_some_and(|since| since < DOUBTFUL);
             is_servable(cluster, vip, |_| lan, false).then_some(if may_be_doubtful { DOUBTFUL } else { CUT_OFF })
         }
-        () if is_offered_in_vain(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
+        () if is_offer_ignored(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
         () => (!cluster.network.has_cut(node)).then_some(AT_ONCE),
     };
     let mut failing = owners.into_iter().filter(|node| !serves(cluster, *node, vip));
     // Each text is timed separately, so the short limit starts when the offer ends.
-    let cause = if is_offered_in_vain(cluster, vip) { " during a failed handover" } else { "" };
+    let cause = if is_offer_ignored(cluster, vip) { " during a failed handover" } else { "" };
     failing.find_map(|node| Some((format!("n{node} answers and does not serve{cause}"), limit(node)?)))
 }
 

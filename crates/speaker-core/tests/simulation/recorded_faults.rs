@@ -373,8 +373,8 @@ fn an_owner_that_is_cut_off_is_replaced_when_the_link_of_the_other_node_is_good_
     assert_promise_holds(|seed| with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
 }
 
-/// n2 becomes the only node with the pods of both Services, but does not learn of it. So n0 offers it the vip in vain,
-/// until n2 counts as cut off.
+/// n2 becomes the only node with the pods of both Services, but cannot see that without the API server. So it
+/// does not claim the vip that n0 offers. The vip moves when n2 counts as cut off.
 #[test]
 fn a_shared_vip_moves_on_if_the_common_node_has_no_api_server() {
     let vip = ip("192.168.9.0");
