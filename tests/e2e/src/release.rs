@@ -87,6 +87,23 @@ pub async fn wait_until_ready(cluster: &TestCluster) -> Result<()> {
     .await
 }
 
+/// Waits until ironlb is ready after an outage of the API server, and each speaker has listed its objects again.
+///
+/// A speaker stays ready during the outage, and tries the API server again only after a delay of up to 5 s. Until then
+/// it misses changes, so it would claim the vip of a deleted Service.
+pub async fn wait_until_up_to_date(cluster: &TestCluster) -> Result<()> {
+    wait_until_ready(cluster).await?;
+    for node in cluster.site.nodes() {
+        wait_for(PATIENCE, &format!("the speaker of {} to have up-to-date objects", node.name()), || async {
+            let age = speaker_metrics(node).await?.sum("ironlb_objects_age_seconds", &[]);
+            ensure!(age == 0.0, "they are {age} s old");
+            Ok(Some(()))
+        })
+        .await?;
+    }
+    Ok(())
+}
+
 /// Waits until the speaker of this node hears all others. Works without the API server.
 pub async fn wait_until_all_are_heard(cluster: &TestCluster, node: &Node) -> Result<()> {
     let all = f64::from(u32::try_from(cluster.site.nodes().len())?);

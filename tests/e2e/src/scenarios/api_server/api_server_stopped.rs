@@ -42,7 +42,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let holder = owner::single_mac(&answers?).context("while the API server was stopped")?;
     ensure!(holder == mac, "{vip} was answered by {holder} while the API server was stopped");
 
-    release::wait_until_ready(cluster).await?;
+    release::wait_until_up_to_date(cluster).await?;
     let report = web::stop(probe).await?;
     println!("    {report}");
     ensure!(owner::of(cluster, vip).await?.name() == node.name(), "{vip} moved when the API server came back");

@@ -65,7 +65,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     cluster.site.api_server().start()?;
     cluster.site.api_ready().await?;
     cluster.site.nodes_recovered().await?;
-    release::wait_until_ready(cluster).await?;
+    release::wait_until_up_to_date(cluster).await?;
     println!("    killed on {mac}; {} answered first", answered?);
     let holder = holder?;
     owner::stays_with(cluster, vip, holder).await?;

@@ -86,7 +86,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     watch.holds(ns, vip, &nodes, "a speaker was restarted without an API server").await?;
     site.api_server().start()?;
     site.api_ready().await?;
-    release::wait_until_ready(cluster).await?;
+    release::wait_until_up_to_date(cluster).await?;
     watch.holds(ns, vip, &nodes, "the API server is back").await?;
     let report = web::stop(probe).await?;
     println!("    {} of {} connections failed without an API server", report.failed(), report.attempts.len());

@@ -57,7 +57,7 @@ async fn run_without_api_server(ns: &TestNamespace<'_>) -> Result<()> {
     check_capture(vip, &failover)?;
     failover.from.power_on().await?;
     cluster.site.nodes_recovered().await?;
-    release::wait_until_ready(cluster).await?;
+    release::wait_until_up_to_date(cluster).await?;
     // The kubelets of the other nodes report late after the outage. Kubernetes may declare their pods unready for a
     // moment, and then no node answers for the vip.
     owner::of(cluster, vip).await.map(drop)
