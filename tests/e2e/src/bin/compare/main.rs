@@ -54,7 +54,7 @@ fn records(product: Product<'_>, run: usize) -> PathBuf {
 
 /// Draws the picture from the clients' logs in these directories, and returns its path.
 fn draw_failover(ironlb: &Path, metallb: &Path) -> Result<PathBuf> {
-    let picture = ironlb.join("failover.svg");
+    let picture = ironlb.join("failed-requests.svg");
     let script = release::checkout("tests/e2e/src/bin/compare/failover.gnuplot");
     let mut gnuplot = Command::new("gnuplot");
     let output = gnuplot.arg("-c").args([&script, &picture]).args([ironlb, metallb]).output().context("gnuplot")?;
