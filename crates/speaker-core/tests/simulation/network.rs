@@ -90,6 +90,10 @@ impl Network {
         self.mute.contains(&node) && !self.deaf.contains(&node)
     }
 
+    pub(crate) fn only_sends(&self, node: u32) -> bool {
+        self.deaf.contains(&node) && !self.mute.contains(&node)
+    }
+
     /// True if the node cannot answer a client: it does not receive the probe, or does not send the answer.
     pub(crate) fn is_off(&self, node: u32) -> bool {
         self.mute.contains(&node) || self.deaf.contains(&node)

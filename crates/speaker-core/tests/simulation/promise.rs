@@ -37,13 +37,13 @@ const KEPT_ROUTE: u64 = 60_000;
 const NOT_SEARCHED: u64 = 120_000;
 
 /// A link counts as good again.
-const DOUBTFUL: u64 = 150_000;
+pub(crate) const DOUBTFUL: u64 = 150_000;
 
 /// What is wrong now, and for how many milliseconds after the last fault that is allowed.
 pub(crate) type Breach = (String, u64);
 
 /// What has happened in the last minute.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(crate) struct Past {
     /// A speaker had old objects.
     pub(crate) had_old_objects: bool,
@@ -56,9 +56,13 @@ pub(crate) struct Past {
     pub(crate) since_mute_node: [Option<u64>; 2],
     /// The number of nodes whose links have lost frames. Three minutes without any loss reset it.
     pub(crate) bad_links: usize,
+    /// The nodes whose links have lost frames within [`DOUBTFUL`].
+    pub(crate) doubtful: Vec<u32>,
+    /// A node that cannot receive on the second LAN, and was the only speaker there for a part of that time.
+    pub(crate) deaf_while_alone: Option<u32>,
 }
 
-pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
+pub(crate) fn breaches(cluster: &Cluster, past: &Past) -> Vec<Breach> {
     let of_vip = |vip: &IpAddr| {
         let mut found = Vec::new();
         for eip in cluster.site.eips.values().filter(|eip| eip.spans(*vip)) {
@@ -147,16 +151,21 @@ fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
     has_objects && has_speaker(cluster, node) && is_connected(lan) && is_connected(CLUSTER)
 }
 
-/// True if a healthy node could serve the vip from a pod on a healthy node. A node is only the last resort if it is
-/// drained or lacks kube-proxy's table.
 fn is_servable(cluster: &Cluster, vip: IpAddr, lan_of: impl Fn(u32) -> Lan, may_be_last_resort: bool) -> bool {
+    !able_nodes(cluster, vip, lan_of, may_be_last_resort).is_empty()
+}
+
+/// The healthy nodes that could serve the vip from a pod on a healthy node. A node is only the last resort if it is
+/// drained or lacks kube-proxy's table.
+fn able_nodes(cluster: &Cluster, vip: IpAddr, lan_of: impl Fn(u32) -> Lan, may_be_last_resort: bool) -> Vec<u32> {
     let has_backend = |node: u32| backends(cluster, node, vip).into_iter().any(|to| is_healthy(cluster, to, CLUSTER));
     let is_last_resort =
         |node: u32| cluster.site.nodes[&site::node_name(node)].drain.is_some() || cluster.node(node).lacks_proxy_table;
     cluster
         .all()
         .filter(|node| may_be_last_resort || !is_last_resort(*node))
-        .any(|node| is_healthy(cluster, node, lan_of(node)) && has_backend(node) && serves(cluster, node, vip))
+        .filter(|node| is_healthy(cluster, *node, lan_of(*node)) && has_backend(*node) && serves(cluster, *node, vip))
+        .collect()
 }
 
 /// True if the node sees that it cannot reach the pods on other nodes.
@@ -176,7 +185,9 @@ fn is_offer_ignored(cluster: &Cluster, vip: IpAddr) -> bool {
         // The node cannot report its lost link, and its hellos continue on its other LAN. Its pods stay ready for a while.
         let is_unplugged = lan == CLUSTER && state.is_unplugged[CLUSTER] && state.has_front;
         // The node may not know that it has these pods. The offer ends when the node counts as cut off.
-        let has_old_endpoints = !cluster.reaches_api_server(node) && state.view.endpoints != cluster.site.endpoints;
+        let is_old = |own: &Service| state.view.endpoints.get(&own.id) != cluster.site.endpoints.get(&own.id);
+        let mut services = [service(&cluster.site, vip), later_service(cluster, vip)].into_iter().flatten();
+        let has_old_endpoints = !cluster.reaches_api_server(node) && services.any(is_old);
         let is_heard = cluster.is_running(node) && cluster.connects(lan, node, GATEWAY);
         let is_owner = cluster.answering(lan, vip).any(|owner| owner == node);
         is_unplugged || (has_old_endpoints && is_heard && !is_owner)
@@ -211,7 +222,7 @@ fn with_proxy_table(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
 }
 
 /// Layer 2: a client gets an answer, and only from nodes that serve it.
-fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
+fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let lan = lan_of(vip);
     // A cut between two hosts that both hear all others is a fault that no speaker can see.
     if !is_servable(cluster, vip, |_| lan, true)
@@ -224,6 +235,12 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
         cluster.answering(lan, vip).chain(slow).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect();
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
+        // A limit of `docs/design/combined-failures.md`: a single witness leaves the vip to such an owner.
+        let has_deaf_owner = cluster.answering(lan, vip).any(|node| past.deaf_while_alone == Some(node));
+        let witnesses = cluster.all().filter(|node| is_healthy(cluster, *node, lan)).count();
+        if lan == FRONT && !cluster.has_front_subnet && has_deaf_owner && witnesses == 1 {
+            return None;
+        }
         let has_old_objects = cluster.all().any(is_behind);
         let unheard = if later_service(cluster, vip).is_some() { UNHEARD_AND_SHARED } else { UNHEARD };
         let had_mute_node = past.since_mute_node[lan].is_some_and(|since| since < unheard);
@@ -251,8 +268,8 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
         () if sees_lost_carrier(cluster, node, vip) && !past.had_api_outage => Some(NOTICED),
         // Such an owner may still serve, so no node replaces it as the last resort, or with a doubtful link.
         () if !cluster.reaches_api_server(node) => {
-            let may_be_doubtful = past.since_mute_node[lan].is_some_and(|since| since < DOUBTFUL);
-            is_servable(cluster, vip, |_| lan, false).then_some(if may_be_doubtful { DOUBTFUL } else { CUT_OFF })
+            let replacements = able_nodes(cluster, vip, |_| lan, false).into_iter();
+            replacements.map(|other| if past.doubtful.contains(&other) { DOUBTFUL } else { CUT_OFF }).min()
         }
         () if is_offer_ignored(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
         () => (!cluster.network.has_cut(node)).then_some(AT_ONCE),
@@ -264,13 +281,14 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
 }
 
 /// Layer 2: the only node with a lossy link does not answer, if it has two other nodes to probe.
-fn on_good_link(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
+fn on_good_link(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let lan = lan_of(vip);
     let owner = cluster.answering(lan, vip).find(|node| cluster.lan(lan).is_lossy(*node))?;
     let healthy = cluster.all().filter(|node| is_healthy(cluster, *node, lan)).count();
     let can_judge = past.bad_links == 1 && healthy >= 2 && has_speaker(cluster, owner) && !past.had_old_objects;
+    let has_addresses_to_probe = lan == CLUSTER || cluster.has_front_subnet || cluster.has_front_link_local;
     // A lost table counts more than a lossy link.
-    let may_stay = has_routed_can_reach(cluster, vip) || past.had_lost_table;
+    let may_stay = has_routed_can_reach(cluster, vip) || past.had_lost_table || !has_addresses_to_probe;
     (can_judge && !may_stay && is_servable(cluster, vip, |_| lan, false))
         .then(|| (format!("n{owner} is lossy and answers"), LOSSY))
 }
@@ -340,7 +358,7 @@ fn kept_route(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
 
 /// While all nodes are healthy and one of them can serve both Services of a vip, no node without the pod of the later
 /// one announces the vip.
-fn shared(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
+fn shared(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let endpoints = cluster.site.endpoints.get(&later_service(cluster, vip)?.id)?;
     let has_pod = |node: u32| endpoints.usable_on(&site::node_name(node), IpFamily::V4);
     let is_whole = |node: u32| {

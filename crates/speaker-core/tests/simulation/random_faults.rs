@@ -15,7 +15,7 @@ use proptest::prelude::*;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME, gateway, routed_target};
 use crate::pod_failover::RETURNED;
-use crate::promise::{Past, breaches, is_heard_everywhere, later_service};
+use crate::promise::{DOUBTFUL, Past, breaches, is_heard_everywhere, later_service};
 use crate::random::Random;
 use crate::refresh::CORRECTED;
 use crate::{Verdict, config, site};
@@ -219,6 +219,7 @@ pub(crate) struct Run {
     started_at: Option<u64>,
     /// The last time at which the link of each node lost some or all frames and kept its carrier.
     lost_frames_at: BTreeMap<u32, u64>,
+    deaf_while_alone: Option<u32>,
 }
 
 impl Run {
@@ -233,6 +234,7 @@ impl Run {
             unmuted_at: [None; 2],
             started_at: None,
             lost_frames_at: BTreeMap::new(),
+            deaf_while_alone: None,
         }
     }
 
@@ -256,6 +258,11 @@ impl Run {
             if self.lost_frames_at.values().all(|at| now - at >= QUIET) {
                 self.lost_frames_at.clear();
             }
+            let is_alone =
+                !cluster.all().any(|node| cluster.node(node).has_front && is_heard_everywhere(cluster, node));
+            let mut deaf = cluster.all().filter(|node| cluster.lan(FRONT).only_sends(*node));
+            self.deaf_while_alone = deaf.find(|node| is_alone || self.deaf_while_alone == Some(*node));
+            let doubtful = self.lost_frames_at.iter().filter(|(_, at)| now - **at < DOUBTFUL);
             let is_recent = |at: Option<u64>| at.is_some_and(|at| now - at < 60_000);
             let past = Past {
                 had_old_objects: is_recent(self.old_objects_at),
@@ -263,10 +270,12 @@ impl Run {
                 had_lost_table: is_recent(self.lost_table_at),
                 since_mute_node: self.unmuted_at.map(|at| Some(now - at?)),
                 bad_links: self.lost_frames_at.len(),
+                doubtful: doubtful.map(|(node, _)| *node).collect(),
+                deaf_while_alone: self.deaf_while_alone,
             };
 
             let before = std::mem::take(&mut self.open);
-            for (what, limit) in breaches(cluster, past) {
+            for (what, limit) in breaches(cluster, &past) {
                 let since = before.get(&what).copied().unwrap_or(now);
                 if now - since > limit {
                     return Err(format!("from {since} ms to {now} ms: {what}"));

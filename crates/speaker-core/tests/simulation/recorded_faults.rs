@@ -384,3 +384,50 @@ fn a_shared_vip_moves_on_if_the_common_node_has_no_api_server() {
 
     assert_promise_holds(|seed| with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
 }
+
+/// No node has an address in the subnet of the vips. Each node has a pod.
+fn without_subnet(nodes: u32, seed: u64, has_link_local: bool) -> Cluster {
+    let front = Eip {
+        interface: InterfaceChoice::Named("eth1".into()),
+        gateways: vec![gateway(FRONT)],
+        ..eip("front", "192.168.9.0/30")
+    };
+    let service = Allocate(ip("192.168.9.0"), TrafficPolicy::Cluster, (0..nodes).collect());
+    let mut cluster = with_two_lans(nodes, seed, &[front], &[service]);
+    cluster.has_front_subnet = false;
+    cluster.has_front_link_local = has_link_local;
+    cluster
+}
+
+/// A node tests its link with probes for the addresses of other nodes. Without any address, its vip stays.
+#[test]
+fn a_lossy_link_loses_its_vip_only_if_the_nodes_have_addresses_to_probe() {
+    for has_link_local in [true, false] {
+        // Any node may be elected, so each link loses frames in turn.
+        for node in 0..3 {
+            let steps = [Settle(10_000), Inject(Fault::Loss(node, FRONT, 300)), Settle(35_000)];
+
+            assert_promise_holds(|seed| without_subnet(3, seed, has_link_local), &steps);
+        }
+    }
+}
+
+/// Without a subnet, nothing tells n0 that n1 is on its LAN. So n0 does not notice that it cannot receive, and keeps its
+/// claim until its link works again.
+#[test]
+fn a_vip_without_a_subnet_returns_when_an_owner_that_was_alone_receives_again() {
+    let port = |receives| Port { node: 0, lan: FRONT, sends: true, receives };
+    let steps = [
+        Settle(10_000),
+        Inject(Power(1, false)),
+        Settle(60_000),
+        Inject(port(false)),
+        Wait(13_000),
+        Inject(Power(1, true)),
+        Settle(30_000),
+        Inject(port(true)),
+        Settle(10_000),
+    ];
+
+    assert_promise_holds(|seed| without_subnet(2, seed, true), &steps);
+}
