@@ -12,7 +12,7 @@ use ironlb_bench::{Incident, ManyNodes, Process, figure, row};
 use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
 use serde_json::json;
 
-/// The limit for the time until all addresses are announced. Chosen: almost four times the 24 s of a first start in
+/// The limit for the time until all addresses are announced. Chosen: about four times the 20 s of a first start in
 /// Layer 2, of which the batches of probes take much.
 const START_LIMIT: Duration = Duration::from_secs(90);
 

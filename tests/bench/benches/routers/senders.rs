@@ -26,7 +26,7 @@ const ROUNDS: u32 = 5;
 /// Services.
 const MEMORY_LIMIT: f64 = 3.0;
 
-/// The limit for the time. Chosen: ten times the usual time, so it catches a sender that waits. A ratio would fail by
+/// The limit for the time. Chosen: far above the usual time, so it catches a sender that waits. A ratio would fail by
 /// chance, because the time of each sender varies by a factor of two.
 const TIME_LIMIT: Duration = Duration::from_secs(2);
 
