@@ -16,6 +16,10 @@ const UNHEARD: u64 = 12_000;
 /// Such a witness still counts the failed node as a candidate. So it may be only the last resort for a shared vip, and
 /// waits 2 s more.
 const UNHEARD_AND_SHARED: u64 = UNHEARD + 2_000;
+/// The only speaker of a LAN notices that it cannot receive: 10 s until its next probe, and then a series of probes.
+const DEAF_AND_ALONE: u64 = 15_000;
+/// The same, if the speaker waits for the CPU for most of the time.
+const DEAF_AND_STARVED: u64 = 90_000;
 /// An owner finds that its link is lossy.
 const LOSSY: u64 = 30_000;
 /// A speaker notices that it has no API server.
@@ -250,6 +254,11 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
             unheard
         } else {
             AT_ONCE
+        };
+        let limit = match past.deaf_while_alone.filter(|_| lan == FRONT) {
+            Some(node) if cluster.node(node).is_starved => limit.max(DEAF_AND_STARVED),
+            Some(_) => limit.max(DEAF_AND_ALONE),
+            None => limit,
         };
         return (cluster.has_api_server || !has_old_objects).then(|| ("no node answers".to_owned(), limit));
     }

@@ -258,10 +258,7 @@ impl Run {
             if self.lost_frames_at.values().all(|at| now - at >= QUIET) {
                 self.lost_frames_at.clear();
             }
-            let is_alone =
-                !cluster.all().any(|node| cluster.node(node).has_front && is_heard_everywhere(cluster, node));
-            let mut deaf = cluster.all().filter(|node| cluster.lan(FRONT).only_sends(*node));
-            self.deaf_while_alone = deaf.find(|node| is_alone || self.deaf_while_alone == Some(*node));
+            self.deaf_while_alone = self.find_deaf_while_alone();
             let doubtful = self.lost_frames_at.iter().filter(|(_, at)| now - **at < DOUBTFUL);
             let is_recent = |at: Option<u64>| at.is_some_and(|at| now - at < 60_000);
             let past = Past {
@@ -303,7 +300,16 @@ impl Run {
             self.started_at = Some(now);
         }
         self.cluster.fault(fault);
+        self.deaf_while_alone = self.find_deaf_while_alone();
         self.open.clear();
+    }
+
+    /// See [`Past::deaf_while_alone`].
+    fn find_deaf_while_alone(&self) -> Option<u32> {
+        let cluster = &self.cluster;
+        let is_alone = !cluster.all().any(|node| cluster.node(node).has_front && is_heard_everywhere(cluster, node));
+        let mut deaf = cluster.all().filter(|node| cluster.lan(FRONT).only_sends(*node));
+        deaf.find(|node| is_alone || self.deaf_while_alone == Some(*node))
     }
 
     /// True if a speaker is starting or paused while another one fails. If that was its only neighbor, the speaker never

@@ -431,3 +431,24 @@ fn a_vip_without_a_subnet_returns_when_an_owner_that_was_alone_receives_again() 
 
     assert_promise_holds(|seed| without_subnet(2, seed, true), &steps);
 }
+
+/// n1 has left in order, so n0 probes for other hosts only every 10 s. Only the time in which n0 runs counts.
+#[test]
+fn a_vip_leaves_an_owner_that_stopped_receiving_while_it_was_alone() {
+    let services = [Allocate(ip("192.168.9.0"), TrafficPolicy::Cluster, vec![0, 1])];
+    let cluster = |seed| with_two_lans(2, seed, &[eip("front", "192.168.9.0/30")], &services);
+    for is_starved in [false, true] {
+        let steps = [
+            Settle(8_000),
+            Inject(Fault::DeletePod(1)),
+            Wait(3_000),
+            Inject(Fault::Starve(0, is_starved)),
+            Inject(Port { node: 0, lan: FRONT, sends: true, receives: false }),
+            Wait(100),
+            Inject(Start(1)),
+            Settle(30_000),
+        ];
+
+        assert_promise_holds(cluster, &steps);
+    }
+}
