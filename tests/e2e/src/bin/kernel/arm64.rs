@@ -68,18 +68,30 @@ async fn answers(ns: &TestNamespace<'_>) -> Result<()> {
     release::wait_until_all_are_heard(cluster, cluster.site.node(1)).await?;
     move_to_guest(ns).await?;
     owner::stays_with(cluster, VIP, cluster.site.node(2)).await?;
-    wait_for(PATIENCE, "only the guest to answer NDP", || async {
-        // It prints the MAC address of each answer.
-        let ask = ["ndisc6", "-m", "-q", &VIPS[1].to_string(), NIC];
-        let answers = cluster.site.netns(ASKER).exec(&ask).await?;
-        ensure!(answers.trim() == NICS[0], "the answers are {answers:?}");
-        Ok(Some(()))
-    })
-    .await?;
+    answers_ndp(ns).await?;
     clients_are_served(ns).await?;
     nothing_is_reported(ns).await?;
     ns.print("the guest answers ARP and NDP, and serves connections of both families");
     Ok(())
+}
+
+async fn answers_ndp(ns: &TestNamespace<'_>) -> Result<()> {
+    let (asker, vip) = (ns.cluster().site.netns(ASKER), VIPS[1].to_string());
+    // An entry becomes REACHABLE only by a solicited advertisement, not by an announcement (RFC 4861, section 7.2.5).
+    asker.exec(&["ip", "neighbor", "flush", "to", &vip]).await?;
+    wait_for(PATIENCE, "the guest to answer a neighbor solicitation", || async {
+        asker.exec(&["ip", "neighbor", "replace", &vip, "dev", NIC, "use"]).await?;
+        let entry = asker.exec(&["ip", "neighbor", "show", "to", &vip, "nud", "reachable"]).await?;
+        Ok(entry.contains(NICS[0]).then_some(()))
+    })
+    .await?;
+    wait_for(PATIENCE, "only the guest to answer NDP", || async {
+        // It prints the MAC address of each advertisement, also of an announcement.
+        let answers = asker.exec(&["ndisc6", "-m", "-q", &vip, NIC]).await?;
+        ensure!(answers.trim() == NICS[0], "the answers are {answers:?}");
+        Ok(Some(()))
+    })
+    .await
 }
 
 /// Each node loses its link while it owns the vips. The client sends nothing meanwhile, so only the announcements of
