@@ -95,7 +95,10 @@ pub async fn wait_until_up_to_date(cluster: &TestCluster) -> Result<()> {
     wait_until_ready(cluster).await?;
     for node in cluster.site.nodes() {
         wait_for(PATIENCE, &format!("the speaker of {} to have up-to-date objects", node.name()), || async {
-            let age = speaker_metrics(node).await?.sum("ironlb_objects_age_seconds", &[]);
+            let (metrics, name) = (speaker_metrics(node).await?, "ironlb_objects_age_seconds");
+            // The sum of a missing metric is also 0.
+            ensure!(metrics.text().lines().any(|line| line.starts_with(name)), "the metric {name} is missing");
+            let age = metrics.sum(name, &[]);
             ensure!(age == 0.0, "they are {age} s old");
             Ok(Some(()))
         })
