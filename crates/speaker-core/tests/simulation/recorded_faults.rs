@@ -412,24 +412,26 @@ fn a_lossy_link_loses_its_vip_only_if_the_nodes_have_addresses_to_probe() {
     }
 }
 
-/// Without a subnet, nothing tells n0 that n1 is on its LAN. So n0 does not notice that it cannot receive, and keeps its
-/// claim until its link works again.
+/// Without a subnet, n0 does not know that n1 is on its LAN. So n0 does not notice that it cannot receive, and keeps
+/// its claim until someone fixes or disconnects its link.
 #[test]
-fn a_vip_without_a_subnet_returns_when_an_owner_that_was_alone_receives_again() {
+fn a_vip_without_a_subnet_is_answered_again_when_the_faulty_link_is_fixed_or_disconnected() {
     let port = |receives| Port { node: 0, lan: FRONT, sends: true, receives };
-    let steps = [
-        Settle(10_000),
-        Inject(Power(1, false)),
-        Settle(60_000),
-        Inject(port(false)),
-        Wait(13_000),
-        Inject(Power(1, true)),
-        Settle(30_000),
-        Inject(port(true)),
-        Settle(10_000),
-    ];
+    for fix in [port(true), Cable(0, FRONT, false)] {
+        let steps = [
+            Settle(10_000),
+            Inject(Power(1, false)),
+            Settle(60_000),
+            Inject(port(false)),
+            Wait(13_000),
+            Inject(Power(1, true)),
+            Settle(30_000),
+            Inject(fix),
+            Settle(10_000),
+        ];
 
-    assert_promise_holds(|seed| without_subnet(2, seed, true), &steps);
+        assert_promise_holds(|seed| without_subnet(2, seed, true), &steps);
+    }
 }
 
 /// n1 has left in order, so n0 probes for other hosts only every 10 s. Only the time in which n0 runs counts.
