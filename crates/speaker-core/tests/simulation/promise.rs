@@ -16,7 +16,7 @@ const UNHEARD: u64 = 12_000;
 /// Such a witness still counts the failed node as a candidate. So it may be only the last resort for a shared vip, and
 /// waits 2 s more.
 const UNHEARD_AND_SHARED: u64 = UNHEARD + 2_000;
-/// The only speaker of a LAN notices that it cannot receive: 10 s until its next probe, and then a series of probes.
+/// The only speaker of a LAN notices that it cannot receive. It waits for up to 10 s, and then sends a series of probes.
 const DEAF_AND_ALONE: u64 = 15_000;
 /// The same, if the speaker waits for the CPU for most of the time.
 const DEAF_AND_STARVED: u64 = 90_000;
@@ -46,7 +46,7 @@ pub(crate) const DOUBTFUL: u64 = 150_000;
 /// What is wrong now, and for how many milliseconds after the last fault that is allowed.
 pub(crate) type Breach = (String, u64);
 
-/// What has happened in the last minute.
+/// What has happened recently: in the last minute, unless a field says otherwise.
 #[derive(Debug)]
 pub(crate) struct Past {
     /// A speaker had old objects.
@@ -156,12 +156,17 @@ fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
 }
 
 fn is_servable(cluster: &Cluster, vip: IpAddr, lan_of: impl Fn(u32) -> Lan, may_be_last_resort: bool) -> bool {
-    !able_nodes(cluster, vip, lan_of, may_be_last_resort).is_empty()
+    !nodes_that_can_serve(cluster, vip, lan_of, may_be_last_resort).is_empty()
 }
 
 /// The healthy nodes that could serve the vip from a pod on a healthy node. A node is only the last resort if it is
 /// drained or lacks kube-proxy's table.
-fn able_nodes(cluster: &Cluster, vip: IpAddr, lan_of: impl Fn(u32) -> Lan, may_be_last_resort: bool) -> Vec<u32> {
+fn nodes_that_can_serve(
+    cluster: &Cluster,
+    vip: IpAddr,
+    lan_of: impl Fn(u32) -> Lan,
+    may_be_last_resort: bool,
+) -> Vec<u32> {
     let has_backend = |node: u32| backends(cluster, node, vip).into_iter().any(|to| is_healthy(cluster, to, CLUSTER));
     let is_last_resort =
         |node: u32| cluster.site.nodes[&site::node_name(node)].drain.is_some() || cluster.node(node).lacks_proxy_table;
@@ -239,7 +244,7 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
         cluster.answering(lan, vip).chain(slow).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect();
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
-        // A limit of `docs/design/combined-failures.md`: a single witness leaves the vip to such an owner.
+        // A limit of `docs/design/combined-failures.md`: this owner never notices its fault, and keeps the vip.
         let has_deaf_owner = cluster.answering(lan, vip).any(|node| past.deaf_while_alone == Some(node));
         let witnesses = cluster.all().filter(|node| is_healthy(cluster, *node, lan)).count();
         if lan == FRONT && !cluster.has_front_subnet && has_deaf_owner && witnesses == 1 {
@@ -277,7 +282,7 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
         () if sees_lost_carrier(cluster, node, vip) && !past.had_api_outage => Some(NOTICED),
         // Such an owner may still serve, so no node replaces it as the last resort, or with a doubtful link.
         () if !cluster.reaches_api_server(node) => {
-            let replacements = able_nodes(cluster, vip, |_| lan, false).into_iter();
+            let replacements = nodes_that_can_serve(cluster, vip, |_| lan, false).into_iter();
             replacements.map(|other| if past.doubtful.contains(&other) { DOUBTFUL } else { CUT_OFF }).min()
         }
         () if is_offer_ignored(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),

@@ -399,11 +399,12 @@ fn without_subnet(nodes: u32, seed: u64, has_link_local: bool) -> Cluster {
     cluster
 }
 
-/// A node tests its link with probes for the addresses of other nodes. Without any address, its vip stays.
+/// A node tests its link with probes for the addresses of other nodes. If they have none, the promise allows its vip
+/// to stay.
 #[test]
-fn a_lossy_link_loses_its_vip_only_if_the_nodes_have_addresses_to_probe() {
+fn a_vip_must_leave_a_lossy_link_if_the_nodes_have_addresses_to_probe() {
     for has_link_local in [true, false] {
-        // Any node may be elected, so each link loses frames in turn.
+        // Any node may be elected, so the test runs once for each node.
         for node in 0..3 {
             let steps = [Settle(10_000), Inject(Fault::Loss(node, FRONT, 300)), Settle(35_000)];
 
@@ -434,7 +435,8 @@ fn a_vip_without_a_subnet_is_answered_again_when_the_faulty_link_is_fixed_or_dis
     }
 }
 
-/// n1 has left in order, so n0 probes for other hosts only every 10 s. Only the time in which n0 runs counts.
+/// The speaker of n1 has shut down gracefully, so n0 probes for other hosts only every 10 s. This timer does not advance
+/// while n0 waits for the CPU.
 #[test]
 fn a_vip_leaves_an_owner_that_stopped_receiving_while_it_was_alone() {
     let services = [Allocate(ip("192.168.9.0"), TrafficPolicy::Cluster, vec![0, 1])];
