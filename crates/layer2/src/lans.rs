@@ -429,9 +429,30 @@ impl Listener {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc;
+    use std::thread::{self, ThreadId};
+
     use ironlb_testkit::without_threads;
 
     use super::*;
+
+    /// Stands for a socket, and reports the thread that closes it.
+    struct ReportsClose(mpsc::Sender<ThreadId>);
+
+    impl Drop for ReportsClose {
+        fn drop(&mut self) {
+            self.0.send(thread::current().id()).unwrap();
+        }
+    }
+
+    #[test]
+    fn another_thread_closes_the_sockets() {
+        let (report, closed_by) = mpsc::channel();
+
+        close_in_background(ReportsClose(report));
+
+        assert_ne!(closed_by.recv().unwrap(), thread::current().id());
+    }
 
     #[test]
     fn sockets_are_closed_on_a_node_without_free_process_ids() {

@@ -637,28 +637,22 @@ fn only_the_probe_of_an_ipv6_host_has_a_source() {
     });
 }
 
-/// A close waits for the kernel, which would delay the hellos.
+/// Otherwise the speaker would read each ARP frame of the LAN for as long as it runs.
 #[test]
-fn another_thread_closes_the_sockets_of_probes() {
+fn sockets_of_probes_are_closed_after_the_last_probe() {
     in_namespace(|site| {
         let has_arp_socket = || std::fs::read_to_string("/proc/net/packet").unwrap().contains(" 0806 ");
         let (layer2, _observations) = site.start();
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build().unwrap();
-        let (release_thread, released) = std::sync::mpsc::channel();
-        runtime.spawn_blocking(move || released.recv());
+        let _runtime = site.runtime.enter();
         let mut lans = Lans::new(layer2.interfaces());
 
-        runtime.block_on(async {
-            lans.probe(&nic(), &[(VIP, MacAddr::BROADCAST)].into(), &BTreeSet::new());
-            // Longer than the sockets stay open after a probe.
-            std::thread::sleep(Duration::from_millis(3100));
-            lans.waiting().await;
-        });
+        lans.probe(&nic(), &[(VIP, MacAddr::BROADCAST)].into(), &BTreeSet::new());
 
-        assert!(has_arp_socket(), "the reading thread has closed the socket");
-        release_thread.send(()).unwrap();
-        eventually("the socket is closed", || !has_arp_socket());
+        assert!(has_arp_socket(), "the probe has opened no socket");
+        eventually("the socket is closed", || {
+            lans.heard_already();
+            !has_arp_socket()
+        });
     });
 }
 
