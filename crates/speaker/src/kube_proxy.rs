@@ -552,14 +552,13 @@ mod tests {
 
     #[tokio::test]
     async fn number_of_requests_is_limited() {
-        let mut probes = Vec::new();
-        let mut servers = JoinSet::new();
-        for millis in 0..40 {
-            let (listener, address) = listener().await;
-            servers.spawn(async move { serve(&listener, &["200 OK"]).await });
-            probes.push(ProxyProbe { address, since: Timestamp::from_millis(millis) });
-        }
-        assert!(ask_each(probes.clone()).await.into_keys().eq(BTreeSet::from_iter(probes)));
-        assert!(servers.join_all().await.len() == 40);
+        // It never answers, so each request takes its whole timeout. A busy machine can only add to that.
+        let (_listener, address) = listener().await;
+        let probes = (0..).map(|millis| ProxyProbe { address, since: Timestamp::from_millis(millis) });
+        let begun = std::time::Instant::now();
+
+        ask_each(probes.take(2 * AT_ONCE + 1).collect()).await;
+
+        assert!(begun.elapsed() >= 3 * REQUEST_TIMEOUT, "more than {AT_ONCE} requests ran at once");
     }
 }
