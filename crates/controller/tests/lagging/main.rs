@@ -129,6 +129,10 @@ async fn create_and_delete(services: &Api<Service>, count: usize) -> Result<()> 
         .try_for_each_concurrent(AT_ONCE * 8, |number| async move {
             let name = format!("passing-{number:05}");
             create_one(services, &name).await?;
+            if number == 0 {
+                // On a busy machine, all others may be deleted before the controller writes their addresses.
+                wait_for_address(services, &name).await?;
+            }
             tokio::time::sleep(LAG + LAG / 8 * u32::try_from(number % 4)?).await;
             match services.delete(&name, &DeleteParams::default()).await {
                 // The client repeats a request after a timeout (504), but the first request may have succeeded.
@@ -137,6 +141,15 @@ async fn create_and_delete(services: &Api<Service>, count: usize) -> Result<()> 
             }
         })
         .await
+}
+
+async fn wait_for_address(services: &Api<Service>, name: &str) -> Result<()> {
+    let begun = Instant::now();
+    while address(&services.get(name).await?).is_none() {
+        ensure!(begun.elapsed() < PATIENCE, "{name} gets no address");
+        tokio::time::sleep(LAG / 8).await;
+    }
+    Ok(())
 }
 
 /// CRDs, namespaces, the Eip, an Eip that cannot be read, and the policy.
