@@ -219,8 +219,9 @@ fn a_probe_times_an_interruption_on_both_families() {
             let report = probe.stop().unwrap();
             println!("{report}");
 
-            // The outage lies between the last answer before it and the first answer after it.
-            let is_before = |attempt: &Attempt| report.started + attempt.started < off;
+            // The outage lies between the last answer before it and the first answer after it. An attempt that was
+            // connected at the cut gets its answer after the outage, so the end of an attempt decides.
+            let is_before = |attempt: &Attempt| report.started + attempt.ended < before_on;
             let (before, after): (Vec<_>, Vec<_>) =
                 report.successes().map(|(attempt, _)| attempt).partition(|attempt| is_before(attempt));
             let from = before.iter().map(|attempt| attempt.ended).max().unwrap();
