@@ -551,8 +551,25 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn one_round_returns_the_answers_of_all_probes() {
+        let (listener, address) = listener().await;
+        tokio::spawn(async move {
+            loop {
+                serve(&listener, &["200 OK"]).await;
+            }
+        });
+        let probes =
+            Vec::from_iter((0..40).map(|millis| ProxyProbe { address, since: Timestamp::from_millis(millis) }));
+
+        // On a busy machine, requests can time out. So one complete round is enough.
+        let complete_round = async { while !ask_each(probes.clone()).await.keys().eq(&probes) {} };
+
+        timeout(Duration::from_mins(1), complete_round).await.expect("no round has returned all answers");
+    }
+
+    #[tokio::test]
     async fn number_of_requests_is_limited() {
-        // It never answers, so each request takes its whole timeout. A busy machine can only add to that.
+        // The listener never answers, so each request times out. On a busy machine, the requests only take longer.
         let (_listener, address) = listener().await;
         let probes = (0..).map(|millis| ProxyProbe { address, since: Timestamp::from_millis(millis) });
         let begun = std::time::Instant::now();
