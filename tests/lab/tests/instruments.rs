@@ -219,14 +219,20 @@ fn a_probe_times_an_interruption_on_both_families() {
             let report = probe.stop().unwrap();
             println!("{report}");
 
-            // The outage lies between the last answer before it and the first answer after it. An attempt that was
-            // connected at the cut gets its answer after the outage, so the end of an attempt decides.
+            // The outage lies between the last answer before it and the first answer after it. A connection that is open
+            // when the link goes down gets its answer after the outage. So attempts are divided by their end times.
             let is_before = |attempt: &Attempt| report.started + attempt.ended < before_on;
             let (before, after): (Vec<_>, Vec<_>) =
                 report.successes().map(|(attempt, _)| attempt).partition(|attempt| is_before(attempt));
             let from = before.iter().map(|attempt| attempt.ended).max().unwrap();
             let to = after.iter().map(|attempt| attempt.ended).min().unwrap();
             assert!(report.gaps().contains(&Gap { from, to }), "no gap from {from:?} to {to:?}: {report}");
+
+            // If the client reads the last answer late, the gap is shorter by at most the latency of that answer.
+            let last = before.iter().max_by_key(|attempt| attempt.ended).unwrap();
+            let at_least = before_on.duration_since(off).unwrap().saturating_sub(last.latency());
+            let gap = report.longest_gap();
+            assert!(gap.length() >= at_least, "{gap:?} for {at_least:?}");
 
             // An attempt whose first SYN was lost is no success.
             for (attempt, answer) in report.successes() {
