@@ -70,14 +70,6 @@ impl Drop for Backend {
     }
 }
 
-fn eventually(what: &str, is_so: impl Fn() -> bool) {
-    let deadline = Instant::now() + DEADLINE;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 fn process(child: &Child) -> Pid {
     Pid::from_raw(i32::try_from(child.id()).unwrap())
 }
@@ -184,20 +176,18 @@ fn a_port_in_use_gives_an_error_with_the_port() {
 #[test]
 fn pause_reaps_children_and_ends_on_sigterm() {
     // The shell starts a child and then executes `pause`. So `pause` has a child that it did not start, like an orphan
-    // in a container.
-    let script = format!("sleep 120 & echo $!; exec {PROGRAM} pause");
+    // in a container. The child ends only after that, because the shell would otherwise reap it.
+    let script = format!("while grep -qsx sh /proc/$$/comm; do sleep 0.01; done & echo $!; exec {PROGRAM} pause");
     let mut child = Command::new("sh").args(["-c", &script]).stdout(Stdio::piped()).spawn().unwrap();
     let mut orphan = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut orphan).unwrap();
     let entry = format!("/proc/{}", orphan.trim());
-    // If the orphan ended earlier, the shell would reap it.
-    let name = format!("/proc/{}/comm", child.id());
-    eventually("pause runs", || std::fs::read_to_string(&name).unwrap().trim() == "ironlb-backend");
-
-    kill(Pid::from_raw(orphan.trim().parse().unwrap()), Signal::SIGKILL).unwrap();
-
+    let deadline = Instant::now() + DEADLINE;
     // Without reaping, the child keeps its entry as a zombie.
-    eventually("the orphan is reaped", || !std::path::Path::new(&entry).exists());
+    while std::path::Path::new(&entry).exists() {
+        assert!(Instant::now() < deadline, "{entry} is still there");
+        std::thread::sleep(Duration::from_millis(5));
+    }
     assert!(child.try_wait().unwrap().is_none(), "pause ended before SIGTERM");
     kill(process(&child), Signal::SIGTERM).unwrap();
     assert!(child.wait().unwrap().success());
