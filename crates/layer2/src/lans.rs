@@ -436,7 +436,7 @@ mod tests {
 
     use super::*;
 
-    /// Stands for a socket, and reports the thread that closes it.
+    /// A fake socket. It reports which thread closes it.
     struct ReportsClose(mpsc::Sender<ThreadId>);
 
     impl Drop for ReportsClose {

@@ -130,7 +130,7 @@ async fn create_and_delete(services: &Api<Service>, count: usize) -> Result<()> 
             let name = format!("passing-{number:05}");
             create_one(services, &name).await?;
             if number == 0 {
-                // On a busy machine, all others may be deleted before the controller writes their addresses.
+                // The test needs one deleted Service that had an address. On a busy machine, the others may get none.
                 wait_for_address(services, &name).await?;
             }
             tokio::time::sleep(LAG + LAG / 8 * u32::try_from(number % 4)?).await;

@@ -529,7 +529,7 @@ fn kernel_chooses_the_interface_to_an_address() {
 
         // `announce` relies on this: it searches for the interface that has such an address.
         for own_address in ["10.77.0.1", "fd77::1"] {
-            // A worker of the kernel adds the local route of an IPv6 address.
+            // The kernel adds the local route of an IPv6 address asynchronously.
             eventually(own_address, || interface_to(own_address).unwrap() == "lo".into());
         }
         assert!(matches!(interface_to("198.51.100.1"), Err(RouteError::NoRoute { .. })));

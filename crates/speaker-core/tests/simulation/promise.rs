@@ -18,7 +18,7 @@ const UNHEARD: u64 = 12_000;
 const UNHEARD_AND_SHARED: u64 = UNHEARD + 2_000;
 /// The only speaker of a LAN notices that it cannot receive. It waits for up to 10 s, and then sends a series of probes.
 const DEAF_AND_ALONE: u64 = 15_000;
-/// The same, if the speaker waits for the CPU for most of the time.
+/// The only speaker of a LAN notices that it cannot receive, although it gets very little CPU time.
 const DEAF_AND_STARVED: u64 = 90_000;
 /// An owner finds that its link is lossy.
 const LOSSY: u64 = 30_000;
@@ -62,7 +62,7 @@ pub(crate) struct Past {
     pub(crate) bad_links: usize,
     /// The nodes whose links have lost frames within [`DOUBTFUL`].
     pub(crate) doubtful: Vec<u32>,
-    /// A node that cannot receive on the second LAN, and was the only speaker there for a part of that time.
+    /// A node that cannot receive on the second LAN. At some time during this fault, it was the only speaker there.
     pub(crate) deaf_while_alone: Option<u32>,
 }
 

@@ -399,8 +399,8 @@ fn without_subnet(nodes: u32, seed: u64, has_link_local: bool) -> Cluster {
     cluster
 }
 
-/// A node tests its link with probes for the addresses of other nodes. If they have none, the promise allows its vip
-/// to stay.
+/// A node tests its link with probes for the addresses of other nodes. If the other nodes have no address, the vip
+/// may stay on the lossy link.
 #[test]
 fn a_vip_must_leave_a_lossy_link_if_the_nodes_have_addresses_to_probe() {
     for has_link_local in [true, false] {
