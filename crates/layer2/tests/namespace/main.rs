@@ -1,6 +1,7 @@
 //! Tests of the whole crate with real sockets. Each test has its own network namespace.
 
 mod flood;
+mod lans;
 mod site;
 mod switch;
 
@@ -11,7 +12,6 @@ use std::time::Duration;
 use ironlb_host::clock::now;
 use ironlb_host::route::{RouteError, default_gateway, default_next_hops, route_interface};
 use ironlb_layer2::{Config, DropReason, Heard, Lans, Layer2, Limits, Observation, Rate};
-use ironlb_layer2_proto::datagram;
 use ironlb_layer2_proto::packet::{Packet, arp};
 use ironlb_model::{InterfaceName, IpFamily, MacAddr, successor};
 use ironlb_testkit::rerun;
@@ -576,158 +576,6 @@ fn all_next_hops_of_the_default_route_are_found() {
             let found = site.runtime.block_on(default_next_hops(family)).unwrap();
             assert_eq!(found.iter().map(|hop| hop.address.to_string()).collect::<Vec<_>>(), hops);
             assert!(found.iter().all(|hop| hop.interface.as_str() == NIC), "{found:?}");
-        }
-    });
-}
-
-/// Also on a node whose firewall drops everything.
-#[test]
-fn speakers_and_answers_of_other_hosts_are_heard() {
-    in_namespace(|site| {
-        let closed = "table inet closed { chain input { type filter hook input priority 0; policy drop; }; }";
-        site::run_with_input("nft", &["-f", "-"], closed);
-        let (layer2, _observations) = site.start();
-        let station = site.station();
-        let say = |to: MacAddr, payload: &[u8]| {
-            let frame = datagram::frame(STATION, to, Ipv4Addr::UNSPECIFIED, payload).expect("a short payload");
-            station.send_bytes(&frame);
-        };
-        let hello = |payload: &[u8]| Heard::Hello { interface: nic(), payload: payload.to_vec() };
-        let mut lans = Lans::new(layer2.interfaces());
-        site.runtime.block_on(async {
-            // The first message opens the socket. This host does not hear itself.
-            lans.send(&nic(), b"own", &[MacAddr::BROADCAST]).expect("the interface is up");
-            say(NEW_MAC, b"flooded by the switch");
-            for to in [MacAddr::BROADCAST, NIC_MAC] {
-                say(to, b"one");
-                assert_eq!(lans.heard().await, hello(b"one"));
-            }
-
-            lans.probe(&nic(), &VIPS.map(|vip| (vip, MacAddr::BROADCAST)).into(), &BTreeSet::new());
-            for vip in VIPS {
-                station.send(&Packet::probe(NIC_MAC, vip).answer(STATION));
-                assert_eq!(lans.heard().await, Heard::Host { interface: nic(), address: vip, source: STATION });
-            }
-        });
-    });
-}
-
-/// A host that is just testing its own IPv6 address gives it up after a probe without a source.
-#[test]
-fn only_the_probe_of_an_ipv6_host_has_a_source() {
-    in_namespace(|site| {
-        let station = site.station();
-        let [ipv4_host, ipv6_host] = OTHERS;
-        // The interface gets one more address in each row.
-        for (added, wanted) in
-            [("10.77.0.1/24", None), ("fd77::1/64", Some("fd77::1")), ("fe80::1/64", Some("fe80::1"))]
-        {
-            ip(&format!("address add {added} dev {NIC}"));
-            let (layer2, _observations) = site.start();
-            let _runtime = site.runtime.enter();
-            let mut lans = Lans::new(layer2.interfaces());
-
-            for (address, wanted) in [(ipv6_host, wanted), (ipv4_host, None), (VIPS[1], None)] {
-                lans.probe(&nic(), &[(address, MacAddr::BROADCAST)].into(), &OTHERS.into());
-
-                let probes = station.listen_for(1, |seen| seen.packet.requested() == Some(address));
-                let source = probes[0].packet.claimed().map(|source| source.to_string());
-                assert_eq!(source.as_deref(), wanted, "the probe of {address} after adding {added}");
-            }
-        }
-    });
-}
-
-/// Otherwise the speaker would read each ARP frame of the LAN for as long as it runs.
-#[test]
-fn sockets_of_probes_are_closed_after_the_last_probe() {
-    in_namespace(|site| {
-        let has_arp_socket = || std::fs::read_to_string("/proc/net/packet").unwrap().contains(" 0806 ");
-        let (layer2, _observations) = site.start();
-        let _runtime = site.runtime.enter();
-        let mut lans = Lans::new(layer2.interfaces());
-
-        lans.probe(&nic(), &[(VIP, MacAddr::BROADCAST)].into(), &BTreeSet::new());
-
-        assert!(has_arp_socket(), "the probe has opened no socket");
-        eventually("the socket is closed", || {
-            lans.heard_already();
-            !has_arp_socket()
-        });
-    });
-}
-
-/// The CNI plugin host-device moves an interface in this way. The index stays, but the kernel unbinds the sockets.
-#[test]
-fn an_interface_works_again_after_a_visit_to_another_namespace() {
-    in_namespace(|site| {
-        let (layer2, _observations) = site.start();
-        let _runtime = site.runtime.enter();
-        let mut for_hellos = Lans::new(layer2.interfaces());
-        let mut for_probes = Lans::new(layer2.interfaces());
-        for_hellos.send(&nic(), b"own", &[STATION]).expect("the interface is up");
-        for_probes.resolve(&nic(), VIP, STATION).expect("the interface is up");
-
-        // The name of the new network namespace exists only in this mount namespace.
-        site::output("mount", &["-t", "tmpfs", "none", "/run"]);
-        ip("netns add pod");
-        ip(&format!("link set dev {NIC} netns pod"));
-        ip(&format!("-n pod link set dev {NIC} netns {}", std::process::id()));
-        ip(&format!("link set dev {NIC} up"));
-
-        eventually("a hello is sent", || for_hellos.send(&nic(), b"own", &[STATION]).is_ok());
-        eventually("a probe is sent", || for_probes.resolve(&nic(), VIP, STATION).is_ok());
-    });
-}
-
-/// Otherwise a stalled speaker would count the probe as unanswered.
-#[test]
-fn an_answer_is_read_after_a_stall_and_behind_many_hellos() {
-    in_namespace(|site| {
-        let (layer2, _observations) = site.start();
-        let station = site.station();
-        let mut lans = Lans::new(layer2.interfaces());
-        let hello = datagram::frame(STATION, NIC_MAC, Ipv4Addr::UNSPECIFIED, b"one").expect("a short payload");
-        site.runtime.block_on(async {
-            lans.probe(&nic(), &[(VIPS[0], MacAddr::BROADCAST)].into(), &BTreeSet::new());
-            (0..150).for_each(|_| station.send_bytes(&hello));
-            station.send(&Packet::probe(NIC_MAC, VIPS[0]).answer(STATION));
-            // Longer than the sockets stay open after a probe.
-            std::thread::sleep(Duration::from_millis(3100));
-            let answer = Heard::Host { interface: nic(), address: VIPS[0], source: STATION };
-            assert!(lans.waiting().await.contains(&answer));
-        });
-    });
-}
-
-/// Otherwise a node would take the address of another host while other nodes announce thousands of vips.
-#[test]
-fn an_answer_is_read_behind_more_announcements_than_the_socket_holds() {
-    in_namespace(|site| {
-        let (layer2, _observations) = site.start();
-        let station = site.station();
-        for (vip, other) in VIPS.into_iter().zip(OTHERS) {
-            let announcement = Packet::announcement(NEW_MAC, other).remove(0);
-            let new_vips = std::iter::successors(successor(other), |vip| successor(*vip));
-            let probes: BTreeMap<_, _> = new_vips.take(250).map(|vip| (vip, MacAddr::BROADCAST)).collect();
-            // A pause of this process hides that the LAN is busy. Without the filter, each answer is lost.
-            eventually("an answer", || {
-                site.runtime.block_on(async {
-                    let mut lans = Lans::new(layer2.interfaces());
-                    lans.probe(&nic(), &[(vip, MacAddr::BROADCAST)].into(), &BTreeSet::new());
-                    (0..300).for_each(|_| station.send(&announcement));
-                    lans.waiting().await;
-
-                    lans.probe(&nic(), &probes, &BTreeSet::new());
-                    (0..2000).for_each(|_| station.send(&announcement));
-                    let used: Vec<IpAddr> = probes.keys().copied().step_by(83).collect();
-                    used.iter().for_each(|vip| station.send(&Packet::probe(NIC_MAC, *vip).answer(STATION)));
-
-                    let heard = lans.waiting().await;
-                    used.into_iter()
-                        .all(|address| heard.contains(&Heard::Host { interface: nic(), address, source: STATION }))
-                })
-            });
         }
     });
 }
