@@ -1,11 +1,12 @@
-//! When each vip is announced.
+//! When each vip is announced, and with which packets.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use ironlb_model::Timestamp;
+use ironlb_model::{MacAddr, NO_HOST_V4, Timestamp};
 
+use crate::packet::{Packet, arp};
 use crate::rate::{Bucket, Rate};
 
 /// Pauses between the announcements of one vip. The vip is announced at 0, 0.1, 1.1, 2.2 and 4 s.
@@ -23,6 +24,56 @@ const SPACING: [Duration; 4] = [
     Duration::from_millis(1_800),
 ];
 
+/// The number of announcements in a series.
+const SERIES: usize = SPACING.len() + 1;
+
+/// Why a vip is announced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// The beginning of a series.
+    First,
+    /// One of the repeats of a series, from 1 to 4.
+    Repeat(usize),
+    /// Another host uses the vip.
+    Defense,
+    /// The caller sends only one of the packets.
+    Refresh,
+}
+
+impl Occasion {
+    /// The ARP or NDP packets of this announcement.
+    pub(crate) fn packets(self, mac: MacAddr, vip: IpAddr, gateways: &BTreeSet<Ipv4Addr>) -> Vec<Packet> {
+        let mut packets = Packet::announcement(mac, vip);
+        let IpAddr::V4(vip) = vip else { return packets };
+        packets.extend(gateways.iter().map(|gateway| Packet::Arp(arp::Packet::request(mac, vip, *gateway))));
+
+        // A switch with ARP suppression drops gratuitous ARP, and answers for the gateway itself. But it floods a
+        // request for an unknown address, and each host then updates its entry for the sender (RFC 826).
+        let flooded = Packet::Arp(arp::Packet::request(mac, vip, NO_HOST_V4));
+        match self {
+            Self::First | Self::Defense => {}
+            // The request replaces the two gratuitous forms in turn, because ARP inspection limits the number of frames.
+            Self::Repeat(number) => {
+                packets.remove(usize::from(number.is_multiple_of(2)));
+                packets.push(flooded);
+            }
+            // The gratuitous forms are apart, so that a host that accepts only these waits at most two rounds.
+            Self::Refresh => {
+                let reply = packets.remove(1);
+                packets.extend([reply, flooded]);
+            }
+        }
+        packets
+    }
+
+    /// True if an IPv6 vip also sends a Router Solicitation, which passes ND suppression.
+    ///
+    /// Chosen: only at 0 and 1.1 s, because each router answers, and one repeat covers a lost frame.
+    pub(crate) fn solicits_routers(self) -> bool {
+        matches!(self, Self::First | Self::Repeat(2))
+    }
+}
+
 /// First announcements come before all repeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
@@ -32,7 +83,7 @@ enum Turn {
 
 #[derive(Debug, Clone, Copy)]
 struct Pending {
-    /// Number of announcements since the vip was added.
+    /// Number of announcements since the vip was added. A defense comes after the whole series.
     announced: usize,
     due: Timestamp,
 }
@@ -42,6 +93,14 @@ impl Pending {
         match self.announced {
             0 => Turn::First,
             _ => Turn::Repeat,
+        }
+    }
+
+    fn occasion(self) -> Occasion {
+        match self.announced {
+            0 => Occasion::First,
+            SERIES => Occasion::Defense,
+            repeat => Occasion::Repeat(repeat),
         }
     }
 }
@@ -81,7 +140,7 @@ impl Schedule {
     /// Announces `vip` once more, unless an announcement is planned.
     pub(crate) fn repeat(&mut self, now: Timestamp, vip: IpAddr) {
         if !self.pending.contains_key(&vip) {
-            self.enqueue(vip, Pending { announced: SPACING.len(), due: now });
+            self.enqueue(vip, Pending { announced: SERIES, due: now });
         }
     }
 
@@ -92,19 +151,19 @@ impl Schedule {
     }
 
     /// The vip to announce now. `None` if no vip is due or the rate limit is reached. Call it until it returns `None`.
-    pub(crate) fn take_due(&mut self, now: Timestamp) -> Option<IpAddr> {
+    pub(crate) fn take_due(&mut self, now: Timestamp) -> Option<(IpAddr, Occasion)> {
         let &(_, due, vip) = self.queue.first()?;
         if due > now || !self.bucket.has_token(self.pace, 0, now) {
             return None;
         }
 
         self.bucket.take(self.pace, now);
-        let announced = self.pending.get(&vip).map_or(0, |pending| pending.announced);
+        let taken = *self.pending.get(&vip)?;
         self.lose(vip);
-        if let Some(pause) = SPACING.get(announced).copied() {
-            self.enqueue(vip, Pending { announced: announced.saturating_add(1), due: now + pause });
+        if let Some(pause) = SPACING.get(taken.announced).copied() {
+            self.enqueue(vip, Pending { announced: taken.announced.saturating_add(1), due: now + pause });
         }
-        Some(vip)
+        Some((vip, taken.occasion()))
     }
 
     /// When to call [`Schedule::take_due`] again.

@@ -5,6 +5,7 @@
 //! - answers requests for the vips of one interface, reports other stations that use these vips, and stops when the
 //!   node may no longer own vips ([`Responder`]);
 //! - plans the announcements of a new vip. Their rate is limited, so that no switch drops them (`announcement.rs`);
+//! - limits the Router Solicitations among these announcements ([`Solicitations`]);
 //! - finds hosts that flood the interface ([`Floods`]), and the frames that matter on a busy LAN ([`Probed`]).
 //!
 //! The crate has no socket, no clock and no thread; crate `layer2` has them. It does not decide which vips this node
@@ -44,9 +45,11 @@ pub mod packet;
 mod probed;
 mod rate;
 mod responder;
+mod solicitations;
 
 pub use drop_reason::DropReason;
 pub use flood::Floods;
 pub use probed::Probed;
 pub use rate::Rate;
 pub use responder::{Config, Input, Output, PacketType, Purpose, Responder};
+pub use solicitations::Solicitations;

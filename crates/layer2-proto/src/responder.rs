@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ironlb_model::{MacAddr, Timestamp};
 
-use crate::announcement::Schedule;
+use crate::announcement::{Occasion, Schedule};
 use crate::drop_reason::DropReason;
-use crate::packet::{Frame, Packet, arp};
+use crate::packet::{Frame, Packet, ndp};
 use crate::rate::{Bucket, Rate, Sources};
 
 /// A continuing conflict is reported once in this time. Chosen: readers react within seconds, and a storm of frames
@@ -148,6 +148,13 @@ pub enum Output {
         frame: Frame,
         /// Why the frame is sent. The driver counts it after sending.
         purpose: Purpose,
+    },
+    /// Send this Router Solicitation as a part of an announcement, if [`Solicitations`](crate::Solicitations) admits it.
+    SolicitRouters {
+        /// The frame.
+        frame: Frame,
+        /// The source of the solicitation.
+        vip: IpAddr,
     },
     /// The received frame got no answer.
     Ignored(DropReason),
@@ -306,7 +313,7 @@ impl Responder {
         }
         self.outputs.retain(|output| match output {
             Output::Send { purpose, .. } => wanted.contains(&purpose.vip()),
-            Output::ForeignClaim { vip, .. } => wanted.contains(vip),
+            Output::SolicitRouters { vip, .. } | Output::ForeignClaim { vip, .. } => wanted.contains(vip),
             Output::Ignored(_) => true,
         });
 
@@ -332,30 +339,32 @@ impl Responder {
         if !self.may_announce() {
             return;
         }
-        while let Some(vip) = self.schedule.take_due(self.now) {
-            self.outputs.extend(self.announcement(vip));
+        while let Some((vip, occasion)) = self.schedule.take_due(self.now) {
+            self.outputs.extend(self.announcement(vip, occasion));
         }
     }
 
     fn refresh(&mut self, vip: IpAddr, round: usize) {
         if self.may_announce() && self.vips.contains(&vip) {
-            let frames = self.announcement(vip);
+            let frames = self.announcement(vip, Occasion::Refresh);
             self.outputs.extend(round.checked_rem(frames.len()).and_then(|turn| frames.get(turn)));
         }
     }
 
     /// All frames of one announcement.
-    fn announcement(&self, vip: IpAddr) -> Vec<Output> {
+    fn announcement(&self, vip: IpAddr, occasion: Occasion) -> Vec<Output> {
         let Some(mac) = self.mac else { return Vec::new() };
-        let mut packets = Packet::announcement(mac, vip);
-        if let IpAddr::V4(vip) = vip {
-            for gateway in &self.gateways {
-                packets.push(Packet::Arp(arp::Packet::request(mac, vip, *gateway)));
-            }
+        let mut outputs = Vec::new();
+        for packet in occasion.packets(mac, vip, &self.gateways) {
+            let frame = packet.frame_to(MacAddr::BROADCAST);
+            outputs.push(Output::Send { frame, purpose: Purpose::Announcement { vip } });
         }
-
-        let purpose = Purpose::Announcement { vip };
-        packets.iter().map(|packet| Output::Send { frame: packet.frame_to(MacAddr::BROADCAST), purpose }).collect()
+        if let IpAddr::V6(source) = vip
+            && occasion.solicits_routers()
+        {
+            outputs.push(Output::SolicitRouters { frame: ndp::router_solicitation(mac, source), vip });
+        }
+        outputs
     }
 
     /// Returns the packet and the MAC address of the interface. Fails unless another host sent a valid frame to us.

@@ -132,7 +132,7 @@ pub struct InterfaceMetrics {
     /// ARP frames, Neighbor Solicitations and Neighbor Advertisements.
     pub frames_received: u64,
     pub answered: u64,
-    /// An announcement has two frames for an IPv4 vip, and one for an IPv6 vip.
+    /// Includes the requests for gateways, and Router Solicitations.
     pub announcement_frames: u64,
     /// Claims of our vips by other hosts: at most one a second for each vip.
     pub foreign_claims: u64,

@@ -8,19 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsFd as _;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ironlb_host::clock::{now, thread_cpu_time};
 use ironlb_host::{Backoff, CpuShare, thread};
-use ironlb_layer2_proto::{Floods, Input, Output, PacketType, Purpose, Responder};
+use ironlb_layer2_proto::{Floods, Input, Output, PacketType, Purpose, Responder, Solicitations};
 use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Timestamp};
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, trace, warn};
 
 use crate::counters::{Counters, CountersOfVip, VipCounters};
-use crate::mailbox::{Fence, Mailbox, Wanted};
+use crate::mailbox::{Fence, Mailbox, Wanted, lock};
 use crate::raw::{Binding, FRAME_BUFFER, PacketSocket, Protocol};
 
 /// Frames of one protocol received before deadlines and changes are checked again. Chosen, because 64 frames take well
@@ -62,6 +62,8 @@ pub(crate) struct Driver {
     pub(crate) interface: InterfaceName,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) fence: Arc<Fence>,
+    /// All threads of the node share it.
+    pub(crate) solicitations: Arc<Mutex<Solicitations>>,
     pub(crate) interfaces: watch::Receiver<Arc<Interfaces>>,
     pub(crate) observations: mpsc::Sender<Observation>,
     pub(crate) counters: Arc<Counters>,
@@ -399,6 +401,12 @@ impl Driver {
         while let Some(output) = self.machine.poll_output() {
             match output {
                 Output::Send { frame, purpose } => self.send_frame(link, frame.as_bytes(), purpose),
+                Output::SolicitRouters { frame, vip } => {
+                    let is_admitted = lock(&self.solicitations).admit(vip, now());
+                    if is_admitted {
+                        self.send_frame(link, frame.as_bytes(), Purpose::Announcement { vip });
+                    }
+                }
                 Output::Ignored(reason) => {
                     self.counters.count_ignored(reason);
                     trace!(iface = %self.interface, reason = reason.category(), "ignored");

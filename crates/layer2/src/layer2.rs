@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use ironlb_host::interfaces::{self, ReadError};
 use ironlb_host::thread::Waker;
 use ironlb_host::{essential_task, essential_thread};
-use ironlb_layer2_proto::{self as proto, Floods, Responder};
+use ironlb_layer2_proto::{self as proto, Floods, Responder, Solicitations};
 use ironlb_model::{InterfaceName, Interfaces, Timestamp};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -95,6 +95,7 @@ pub struct Layer2 {
     /// The vips whose multicast groups are joined again.
     rejoin: mpsc::UnboundedSender<(InterfaceName, BTreeSet<IpAddr>)>,
     gateways: Mutex<BTreeMap<InterfaceName, BTreeSet<IpAddr>>>,
+    solicitations: Arc<Mutex<Solicitations>>,
     /// Held during [`Layer2::set`], so that two calls do not mix.
     setting: tokio::sync::Mutex<()>,
     counters: Mutex<BTreeMap<InterfaceName, Arc<Counters>>>,
@@ -131,6 +132,7 @@ impl Layer2 {
             vips,
             rejoin,
             gateways: Mutex::default(),
+            solicitations: Arc::default(),
             setting: tokio::sync::Mutex::new(()),
             counters: Mutex::default(),
             observations,
@@ -222,6 +224,11 @@ impl Layer2 {
         if let Some(worker) = lock(&self.workers).get(interface) {
             worker.mailbox.change(|wanted| wanted.gateways = gateways);
         }
+    }
+
+    /// Lets only these vips send Router Solicitations with their announcements. See [`Solicitations::allow`].
+    pub fn allow_solicitations(&self, vips: BTreeSet<IpAddr>) {
+        lock(&self.solicitations).allow(vips);
     }
 
     /// The counts of each interface that was ever in use.
@@ -316,6 +323,7 @@ impl Layer2 {
             interface: name.clone(),
             mailbox: Arc::clone(&mailbox),
             fence: lock(&self.fences).get_or_create(name),
+            solicitations: Arc::clone(&self.solicitations),
             interfaces: self.interfaces.clone(),
             observations: self.observations.clone(),
             counters,

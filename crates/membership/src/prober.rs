@@ -4,10 +4,10 @@
 //! queues the next probe when that is due, and returns the result at the end. [`Prober::take_probes`] has the queue.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::MacAddr;
+use ironlb_model::{MacAddr, NO_HOST_V4, NO_HOST_V6};
 
 use crate::io::Probes;
 use crate::timing::AwakeTime;
@@ -54,10 +54,8 @@ pub(crate) const NEW_VIP_PROBE_TIME: Duration = NEW_VIP_PROBE_INTERVAL.saturatin
 /// Further vips wait for the end of another series. Chosen: for new vips, a node sends at most 350 probes in a second.
 pub(crate) const MAX_PARALLEL_SERIES: usize = 100;
 
-/// No host has these addresses (RFC 7600 section 4.8, RFC 6666). A host that answers for one answers for any address:
-/// it does proxy ARP.
-pub(crate) const NO_HOST: [IpAddr; 2] =
-    [IpAddr::V4(Ipv4Addr::new(192, 0, 0, 8)), IpAddr::V6(Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1))];
+/// A host that answers for one of these addresses answers for any address: it does proxy ARP.
+pub(crate) const NO_HOST: [IpAddr; 2] = [IpAddr::V4(NO_HOST_V4), IpAddr::V6(NO_HOST_V6)];
 
 /// The address of [`NO_HOST`] in the family of this vip.
 fn no_host(vip: IpAddr) -> IpAddr {
@@ -308,6 +306,8 @@ impl Prober {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use super::*;
     use crate::timing::{RESTART_GRACE_PERIOD, Timing};
 

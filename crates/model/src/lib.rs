@@ -32,6 +32,7 @@ mod node;
 mod other_load_balancer;
 mod patch;
 mod pools;
+mod probe;
 mod reason;
 mod rules;
 mod selector;
@@ -78,6 +79,7 @@ pub use patch::{
     WriteOutcome,
 };
 pub use pools::{EipIndex, Overlap, Pools};
+pub use probe::{NO_HOST_V4, NO_HOST_V6};
 pub use reason::{Reason, Severity};
 pub use rules::{
     FailoverPort, Hop, NeighborEntry, Outage, PROBE_PORT, PathProbe, PodFailover, ProbeTag, Rejected, Replies,

@@ -31,6 +31,15 @@ pub struct RulePlan {
 }
 
 impl RulePlan {
+    /// The IPv6 vips for which the table `reject` drops a Router Advertisement, if the kernel has this table in the
+    /// `accepted` families.
+    #[must_use]
+    pub fn vips_dropping_advertisements(&self, accepted: &BTreeSet<IpFamily>) -> BTreeSet<IpAddr> {
+        let Some(rules) = self.rules.get(&IpFamily::V6) else { return BTreeSet::new() };
+        let drops = rules.rejected.as_ref().is_some_and(|rejected| rejected.drops_returned);
+        if drops && accepted.contains(&IpFamily::V6) { rules.vips.iter().copied().collect() } else { BTreeSet::new() }
+    }
+
     pub(crate) fn families_with(&self, test: fn(&Rules) -> bool) -> BTreeSet<IpFamily> {
         self.rules.iter().filter(|(_, rules)| test(rules)).map(|(family, _)| *family).collect()
     }

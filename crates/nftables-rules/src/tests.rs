@@ -475,6 +475,38 @@ fn only_a_node_with_kube_proxy_drops_untranslated_packets() {
 }
 
 #[test]
+fn a_vip_may_solicit_routers_only_while_a_loaded_table_drops_the_answer() {
+    struct Row {
+        name: &'static str,
+        change: fn(&mut Node0),
+        accepted: &'static [IpFamily],
+        drops: bool,
+    }
+    let rows = [
+        Row { name: "the table is loaded", change: |_| (), accepted: &IpFamily::ALL, drops: true },
+        Row { name: "the table is refused", change: |_| (), accepted: &[IpFamily::V4], drops: false },
+        Row { name: "old objects", change: |node| node.is_current = false, accepted: &IpFamily::ALL, drops: false },
+        Row {
+            name: "no kube-proxy",
+            change: |node| node.proxy = ProxyMode::Unknown,
+            accepted: &IpFamily::ALL,
+            drops: false,
+        },
+    ];
+
+    for Row { name, change, accepted, drops } in rows {
+        let mut node = Node0::layer2(2);
+        node.site.eips.insert("six".into(), Arc::new(eip("six", "fd00::/120")));
+        put_service(&mut node.site, service("six", &[ip("fd00::1")]));
+        change(&mut node);
+
+        let vips = node.plan().vips_dropping_advertisements(&accepted.iter().copied().collect());
+
+        assert_eq!(vips, drops.then(|| ip("fd00::1")).into_iter().collect(), "{name}");
+    }
+}
+
+#[test]
 fn excluded_addresses_and_own_subnets_are_not_rejected_in_an_aggregate() {
     let mut node = Node0::bgp(2);
     let mut routed = eip("routed", "172.20.0.0/23");

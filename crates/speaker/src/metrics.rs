@@ -190,7 +190,7 @@ static INTERFACES: &[Metric<Interfaces>] = &[
     Metric::counter(
         "ironlb_speaker_layer2_announcement_frames_total",
         &["interface"],
-        "Number of gratuitous ARP frames and unsolicited Neighbor Advertisements sent.",
+        "Number of frames sent to announce addresses, such as gratuitous ARP.",
         |all, series| of_interfaces(all, series, |one| one.announcement_frames),
     ),
     Metric::counter(

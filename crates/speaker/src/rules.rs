@@ -7,13 +7,14 @@ mod routing;
 mod status;
 mod tables;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_host::clock;
 use ironlb_host::path_probe::send_probe;
-use ironlb_layer2::{Heard, Lans};
-use ironlb_model::{EndpointsMap, Interfaces};
+use ironlb_layer2::{Heard, Lans, Layer2};
+use ironlb_model::EndpointsMap;
 use ironlb_nftables::Feature;
 use ironlb_nftables_rules::{
     CHECK_INTERVAL, Facts, Frame, Input, Output, ProxySettings, RuleDecision, RulePlan, RuleSettings, RulesMachine,
@@ -59,7 +60,7 @@ impl NodeRules {
         settings: Option<RuleSettings>,
         id: u64,
         state: Option<StateDirectory>,
-        interfaces: watch::Receiver<Arc<Interfaces>>,
+        layer2: Arc<Layer2>,
         tasks: &mut JoinSet<&'static str>,
     ) -> std::io::Result<Self> {
         let (decision, decisions) = watch::channel(None);
@@ -76,7 +77,7 @@ impl NodeRules {
                 let channels = Channels {
                     decisions,
                     pods: pods_receiver,
-                    interfaces,
+                    layer2,
                     status: status_sender,
                     packets: packets_sender,
                     plans: plans_sender,
@@ -105,7 +106,7 @@ impl NodeRules {
 struct Channels {
     decisions: watch::Receiver<Option<Arc<RuleDecision>>>,
     pods: watch::Receiver<EndpointsMap>,
-    interfaces: watch::Receiver<Arc<Interfaces>>,
+    layer2: Arc<Layer2>,
     status: watch::Sender<RulesStatus>,
     packets: watch::Sender<Packets>,
     plans: watch::Sender<u64>,
@@ -144,7 +145,7 @@ impl RulesLoop {
             proxy_change,
             tables: Tables::new(id),
             routing,
-            lans: Lans::new(channels.interfaces.clone()),
+            lans: Lans::new(channels.layer2.interfaces()),
             pinger: Pinger::new(id),
             paths: PathListener::default(),
             status: RulesStatus::new(true),
@@ -251,7 +252,10 @@ impl RulesLoop {
                 self.routing.stand_by();
                 self.tables.end_pod_failover();
             }
-            Output::RemoveTables => self.tables.clear(),
+            Output::RemoveTables => {
+                self.channels.layer2.allow_solicitations(BTreeSet::new());
+                self.tables.clear();
+            }
         }
         None
     }
@@ -260,7 +264,9 @@ impl RulesLoop {
         self.channels.plans.send_modify(|count| *count += 1);
         self.routing.load(&plan).await;
         self.tables.load(&mut plan.rules);
-        Input::Loaded(plan, self.tables.accepted())
+        let accepted = self.tables.accepted();
+        self.channels.layer2.allow_solicitations(plan.vips_dropping_advertisements(&accepted.reject));
+        Input::Loaded(plan, accepted)
     }
 
     async fn check(&mut self) -> Input {
@@ -281,7 +287,7 @@ impl RulesLoop {
 
     fn close_unused_sockets(&mut self) {
         if !self.machine.needs(Sockets::Frames) {
-            self.lans = Lans::new(self.channels.interfaces.clone());
+            self.lans = Lans::new(self.channels.layer2.interfaces());
         }
         if !self.machine.needs(Sockets::Pings) {
             self.pinger.close();

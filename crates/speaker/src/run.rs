@@ -82,7 +82,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let bgp = BgpSessions::start(seed, restarted);
     let numbers = RoutingNumbers { mark_mask, first_table, rule_priority };
     let settings = nftables.then_some(RuleSettings { numbers, draining: connection_draining.into(), pod_failover });
-    let rules = NodeRules::start(settings, seed, state.clone(), layer2.interfaces(), &mut tasks)?;
+    let rules = NodeRules::start(settings, seed, state.clone(), Arc::clone(&layer2), &mut tasks)?;
     let speaker_metrics = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
 
     let clients = Clients::connect(&cluster.source()).await?;

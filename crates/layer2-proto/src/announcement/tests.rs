@@ -18,7 +18,7 @@ fn run(schedule: &mut Schedule) -> Vec<(u128, IpAddr)> {
     let mut now = START;
     while let Some(due) = schedule.poll_timeout() {
         now = now.max(due);
-        while let Some(vip) = schedule.take_due(now) {
+        while let Some((vip, _)) = schedule.take_due(now) {
             log.push((now.since(START).as_millis(), vip));
         }
     }
@@ -42,7 +42,7 @@ fn a_removed_vip_is_not_announced_again() {
     let mut schedule = unpaced();
     schedule.gain(START, vip(1));
     schedule.gain(START, vip(2));
-    assert_eq!(schedule.take_due(START), Some(vip(1)));
+    assert_eq!(schedule.take_due(START), Some((vip(1), Occasion::First)));
     schedule.lose(vip(1));
     schedule.lose(vip(7));
     assert_eq!(run(&mut schedule), [0, 100, 1_100, 2_200, 4_000].map(|ms| (ms, vip(2))));
@@ -52,7 +52,7 @@ fn a_removed_vip_is_not_announced_again() {
 fn a_vip_gained_again_starts_again() {
     let mut schedule = unpaced();
     schedule.gain(START, vip(1));
-    assert_eq!(schedule.take_due(START), Some(vip(1)));
+    assert_eq!(schedule.take_due(START), Some((vip(1), Occasion::First)));
     assert_eq!(schedule.take_due(START), None);
     schedule.gain(START, vip(1));
     assert_eq!(run(&mut schedule).len(), 5);
@@ -99,5 +99,5 @@ fn a_new_vip_comes_before_repeats_of_others() {
 
     schedule.gain(now, vip(99));
     let next = schedule.poll_timeout().unwrap();
-    assert_eq!(schedule.take_due(next), Some(vip(99)));
+    assert_eq!(schedule.take_due(next), Some((vip(99), Occasion::First)));
 }

@@ -1,4 +1,4 @@
-//! Neighbor Solicitations and Neighbor Advertisements over Ethernet (RFC 4861).
+//! Neighbor Solicitations, Neighbor Advertisements and Router Solicitations over Ethernet (RFC 4861).
 
 use std::net::Ipv6Addr;
 
@@ -9,7 +9,7 @@ use pnet_packet::icmpv6::ndp::{
     MutableNdpOptionPacket, MutableNeighborAdvertPacket, NdpOptionType, NdpOptionTypes, NeighborAdvertFlags,
     NeighborAdvertPacket,
 };
-use pnet_packet::icmpv6::{Icmpv6Type, Icmpv6Types};
+use pnet_packet::icmpv6::{self, Icmpv6Type, Icmpv6Types, MutableIcmpv6Packet};
 use pnet_packet::ip::IpNextHeaderProtocols;
 use pnet_packet::ipv6::{Ipv6Packet, MutableIpv6Packet};
 use pnet_packet::util::ipv6_checksum;
@@ -22,6 +22,8 @@ const IPV6_LEN: usize = 40;
 /// Bytes of a message without options. Both messages have one layout. Where an advertisement has its flags, a
 /// solicitation has reserved bits.
 const MESSAGE_LEN: usize = 24;
+/// Bytes of a Router Solicitation without options.
+const ROUTER_SOLICITATION_LEN: usize = 8;
 /// Bytes of an option with a MAC address. The length field of options counts units of eight bytes.
 const OPTION_LEN: usize = 8;
 
@@ -30,6 +32,8 @@ const HOP_LIMIT: u8 = 255;
 
 /// The group of all nodes on the link.
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
+/// The group of all routers on the link.
+const ALL_ROUTERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 2);
 
 /// The group to which solicitations for `address` are sent (RFC 4291 section 2.7.1). Addresses with the same last 24
 /// bits have one group.
@@ -157,7 +161,7 @@ impl Packet {
         let length = if is_probe { MESSAGE_LEN } else { MESSAGE_LEN + OPTION_LEN };
         let (header, message) = bytes.split_at_mut(IPV6_LEN);
         self.write_message(message.get_mut(..length).unwrap_or_default());
-        self.write_ipv6_header(header, length);
+        write_ipv6_header(header, self.source, self.destination, length);
 
         let header = Header { destination: self.frame_destination(station), source: self.sender_mac };
         Frame::new(header, EtherTypes::Ipv6, bytes.get(..IPV6_LEN + length).unwrap_or_default())
@@ -165,11 +169,7 @@ impl Packet {
 
     fn write_message(&self, message: &mut [u8]) {
         // The option is written first, because the checksum covers it. The message of a probe has no room for it.
-        if let Some(mut option) = message.get_mut(MESSAGE_LEN..).and_then(MutableNdpOptionPacket::new) {
-            option.set_option_type(option_type(self.kind));
-            option.set_length(1);
-            option.set_data(&self.sender_mac.0);
-        }
+        write_option(message.get_mut(MESSAGE_LEN..).unwrap_or_default(), option_type(self.kind), self.sender_mac);
 
         if let Some(mut fields) = MutableNeighborAdvertPacket::new(message) {
             match self.kind {
@@ -187,27 +187,9 @@ impl Packet {
         }
     }
 
-    fn write_ipv6_header(&self, header: &mut [u8], payload_length: usize) {
-        if let Some(mut ip) = MutableIpv6Packet::new(header) {
-            ip.set_version(6);
-            ip.set_payload_length(u16::try_from(payload_length).unwrap_or_default());
-            ip.set_next_header(IpNextHeaderProtocols::Icmpv6);
-            ip.set_hop_limit(HOP_LIMIT);
-            ip.set_source(self.source);
-            ip.set_destination(self.destination);
-        }
-    }
-
     /// The destination of a frame with this packet, if the frame is for `station`.
     pub(crate) fn frame_destination(&self, station: MacAddr) -> MacAddr {
-        //= https://www.rfc-editor.org/rfc/rfc2464#section-7
-        //# An IPv6 packet with a multicast destination address DST, consisting
-        //# of the sixteen octets DST[1] through DST[16], is transmitted to the
-        //# Ethernet multicast address whose first two octets are the value 3333
-        //# hexadecimal and whose last four octets are the last four octets of
-        //# DST.
-        let [.., a, b, c, d] = self.destination.octets();
-        if self.destination.is_multicast() { MacAddr([0x33, 0x33, a, b, c, d]) } else { station }
+        if self.destination.is_multicast() { ethernet_group(self.destination) } else { station }
     }
 
     /// The flags of an advertisement. The Router flag is zero, also on a node that forwards packets: no host uses a vip
@@ -261,6 +243,51 @@ impl Packet {
             overrides: true,
         }
     }
+}
+
+/// The frame of a Router Solicitation from `vip`. Each router learns `mac` from it (RFC 4861 section 6.2.6).
+#[must_use]
+pub fn router_solicitation(mac: MacAddr, vip: Ipv6Addr) -> Frame {
+    let mut bytes = [0; IPV6_LEN + ROUTER_SOLICITATION_LEN + OPTION_LEN];
+    let (header, message) = bytes.split_at_mut(IPV6_LEN);
+    write_ipv6_header(header, vip, ALL_ROUTERS, message.len());
+    write_option(message.get_mut(ROUTER_SOLICITATION_LEN..).unwrap_or_default(), NdpOptionTypes::SourceLLAddr, mac);
+    if let Some(mut fields) = MutableIcmpv6Packet::new(message) {
+        fields.set_icmpv6_type(Icmpv6Types::RouterSolicit);
+        fields.set_checksum(icmpv6::checksum(&fields.to_immutable(), &vip, &ALL_ROUTERS));
+    }
+    Frame::new(Header { destination: ethernet_group(ALL_ROUTERS), source: mac }, EtherTypes::Ipv6, &bytes)
+}
+
+fn write_ipv6_header(header: &mut [u8], source: Ipv6Addr, destination: Ipv6Addr, payload_length: usize) {
+    if let Some(mut ip) = MutableIpv6Packet::new(header) {
+        ip.set_version(6);
+        ip.set_payload_length(u16::try_from(payload_length).unwrap_or_default());
+        ip.set_next_header(IpNextHeaderProtocols::Icmpv6);
+        ip.set_hop_limit(HOP_LIMIT);
+        ip.set_source(source);
+        ip.set_destination(destination);
+    }
+}
+
+/// Writes nothing if `bytes` is empty.
+fn write_option(bytes: &mut [u8], option_type: NdpOptionType, mac: MacAddr) {
+    if let Some(mut option) = MutableNdpOptionPacket::new(bytes) {
+        option.set_option_type(option_type);
+        option.set_length(1);
+        option.set_data(&mac.0);
+    }
+}
+
+fn ethernet_group(group: Ipv6Addr) -> MacAddr {
+    //= https://www.rfc-editor.org/rfc/rfc2464#section-7
+    //# An IPv6 packet with a multicast destination address DST, consisting
+    //# of the sixteen octets DST[1] through DST[16], is transmitted to the
+    //# Ethernet multicast address whose first two octets are the value 3333
+    //# hexadecimal and whose last four octets are the last four octets of
+    //# DST.
+    let [.., a, b, c, d] = group.octets();
+    MacAddr([0x33, 0x33, a, b, c, d])
 }
 
 /// `None` if the packet is neither a solicitation nor an advertisement.

@@ -11,6 +11,7 @@ pub(super) const MAC: MacAddr = MacAddr([2, 0, 0, 0, 0, 1]);
 pub(super) const SECOND_NIC: MacAddr = MacAddr([2, 0, 0, 0, 0, 2]);
 pub(super) const CLIENT: MacAddr = MacAddr([2, 0, 0, 0, 0, 0xc1]);
 const OTHER_HOST: MacAddr = MacAddr([2, 0, 0, 0, 0, 0xee]);
+const GATEWAY: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 254);
 
 /// Addresses of one family.
 struct Family {
@@ -117,13 +118,12 @@ fn announcements(mac: MacAddr, vips: &[IpAddr]) -> Vec<(IpAddr, Packet)> {
 #[test]
 fn an_ipv4_vip_also_sends_requests_for_the_gateways() {
     let mut responder = ready(Config::default());
-    let gateway = Ipv4Addr::new(192, 0, 2, 254);
-    responder.handle_input(at(1), Input::SetGateways([gateway].into()));
+    responder.handle_input(at(1), Input::SetGateways([GATEWAY].into()));
 
     responder.handle_input(at(1), Input::Announce(VIPS.into()));
 
     let mut requests = announced(&drain(&mut responder));
-    requests.retain(|(_, packet)| packet.requested() == Some(gateway.into()));
+    requests.retain(|(_, packet)| packet.requested() == Some(GATEWAY.into()));
     assert_eq!(requests.iter().map(|(vip, _)| *vip).collect::<Vec<_>>(), [V4.vip, V4.other_vip]);
     for (vip, packet) in requests {
         assert_eq!(packet.claimed(), Some(vip));
@@ -131,20 +131,94 @@ fn an_ipv4_vip_also_sends_requests_for_the_gateways() {
     }
 }
 
-#[test]
-fn a_refresh_is_one_frame_and_takes_the_forms_of_an_announcement_in_turn() {
-    for Family { vip, .. } in FAMILIES {
-        let mut responder = ready(Config::default());
-        responder.handle_input(at(1), Input::SetGateways([Ipv4Addr::new(192, 0, 2, 254)].into()));
-        responder.handle_input(at(1), Input::Announce([vip].into()));
-        let forms = drain(&mut responder);
+/// The gratuitous request and reply of [`V4`], its request for a gateway, and its request for 192.0.0.8.
+fn ipv4_forms() -> [Packet; 4] {
+    let gratuitous = Packet::announcement(MAC, V4.vip);
+    [gratuitous[0], gratuitous[1], request(MAC, V4.vip, GATEWAY.into()), request(MAC, V4.vip, [192, 0, 0, 8].into())]
+}
 
-        for round in 0..7 {
+/// A responder with one gateway and only this vip, at 0 ms. No output is taken.
+fn new_owner_of(vip: IpAddr) -> Responder {
+    let mut responder = Responder::new(Config::default());
+    responder.handle_input(at(0), Input::SetMac(Some(MAC)));
+    responder.handle_input(at(0), Input::SetLink { up: true });
+    responder.handle_input(at(0), Input::SetGateways([GATEWAY].into()));
+    responder.handle_input(at(0), Input::SetVips([vip].into()));
+    responder
+}
+
+/// The outputs of each announcement that is planned, with its time in milliseconds.
+fn run_series(responder: &mut Responder) -> Vec<(u128, Vec<Output>)> {
+    let mut log = vec![(0, drain(responder))];
+    while let Some(due) = responder.poll_timeout() {
+        responder.handle_timeout(due);
+        log.push((due.since(at(0)).as_millis(), drain(responder)));
+    }
+    log
+}
+
+fn packets(outputs: &[Output]) -> Vec<Packet> {
+    announced(outputs).into_iter().map(|(_, packet)| packet).collect()
+}
+
+#[test]
+fn each_ipv4_repeat_has_the_flooded_request_in_place_of_one_gratuitous_form() {
+    let [request, reply, gateway, flooded] = ipv4_forms();
+
+    let series = run_series(&mut new_owner_of(V4.vip));
+
+    let sent: Vec<_> = series.iter().map(|(millis, outputs)| (*millis, packets(outputs))).collect();
+    let wanted = [
+        (0, vec![request, reply, gateway]),
+        (100, vec![reply, gateway, flooded]),
+        (1_100, vec![request, gateway, flooded]),
+        (2_200, vec![reply, gateway, flooded]),
+        (4_000, vec![request, gateway, flooded]),
+    ];
+    assert_eq!(sent, wanted);
+}
+
+#[test]
+fn an_ipv6_series_has_five_advertisements_and_two_router_solicitations() {
+    let series = run_series(&mut new_owner_of(V6.vip));
+
+    let mut solicited_at = Vec::new();
+    for (millis, outputs) in &series {
+        assert_eq!(packets(outputs), Packet::announcement(MAC, V6.vip), "at {millis} ms");
+        let solicitations = outputs.iter().filter(|output| matches!(output, Output::SolicitRouters { .. }));
+        solicited_at.extend(solicitations.map(|_| *millis));
+    }
+    assert_eq!(series.iter().map(|(millis, _)| *millis).collect::<Vec<_>>(), [0, 100, 1_100, 2_200, 4_000]);
+    assert_eq!(solicited_at, [0, 1_100]);
+}
+
+#[test]
+fn a_refresh_is_one_frame_and_takes_all_forms_in_turn() {
+    let [request, reply, gateway, flooded] = ipv4_forms();
+    for (vip, forms) in [(V4.vip, vec![request, gateway, reply, flooded]), (V6.vip, Packet::announcement(MAC, V6.vip))]
+    {
+        let mut responder = new_owner_of(vip);
+        drain(&mut responder);
+
+        for round in 0..9 {
             responder.handle_input(at(2), Input::Refresh { vip, round });
 
-            assert_eq!(drain(&mut responder), [forms[round % forms.len()]], "{vip}, round {round}");
+            let outputs = drain(&mut responder);
+            assert_eq!(outputs.len(), 1, "{vip}, round {round}");
+            assert_eq!(packets(&outputs), [forms[round % forms.len()]], "{vip}, round {round}");
         }
     }
+}
+
+/// A router with proxy ARP answers for 192.0.0.8.
+#[test]
+fn the_reply_to_the_flooded_request_is_no_conflict() {
+    let [.., flooded] = ipv4_forms();
+    let reply = flooded.answer(OTHER_HOST).frame_to(MAC);
+
+    let outputs = receive_frame(&mut ready(Config::default()), at(1), reply.as_bytes(), PacketType::Host);
+
+    assert_eq!(outputs, ignored(DropReason::Reply));
 }
 
 #[test]
@@ -305,7 +379,9 @@ fn a_defended_vip_is_announced_once() {
 
         responder.handle_input(at(5_000), Input::Defend([vip].into()));
 
-        assert_eq!(announced(&drain(&mut responder)), announcements(MAC, &[vip]));
+        let outputs = drain(&mut responder);
+        assert_eq!(announced(&outputs), announcements(MAC, &[vip]));
+        assert_eq!(outputs.len(), announced(&outputs).len(), "no Router Solicitation for {vip}");
         assert_eq!(responder.poll_timeout(), None, "no repeat is planned for {vip}");
     }
 }
@@ -411,8 +487,8 @@ fn a_removed_vip_is_not_answered() {
 fn waiting_frames_of_a_removed_vip_are_deleted() {
     for Family { other_vip, .. } in FAMILIES {
         let mut responder = ready(Config::default());
-        responder.handle_input(at(100), Input::SetLink { up: true });
-        responder.handle_input(at(100), Input::SetVips([other_vip].into()));
+        responder.handle_input(at(1), Input::Announce(VIPS.into()));
+        responder.handle_input(at(1), Input::SetVips([other_vip].into()));
         assert_eq!(announced(&drain(&mut responder)), announcements(MAC, &[other_vip]));
     }
 }
@@ -436,7 +512,7 @@ fn nothing_is_announced_at_or_after_the_end_of_validity() {
     let mut responder = ready(Config::default());
     responder.handle_input(at(0), Input::ValidUntil(Some(at(1_000))));
     responder.handle_timeout(at(100));
-    assert_eq!(announced(&drain(&mut responder)), announcements(MAC, &VIPS));
+    assert_eq!(announced(&drain(&mut responder)).len(), announcements(MAC, &VIPS).len());
     // The next announcement would be due at 1,100 ms, after the end, so there is no timeout.
     assert_eq!(responder.poll_timeout(), None);
     responder.handle_timeout(at(1_100));
@@ -464,26 +540,6 @@ fn vips_are_announced_when_the_node_may_own_them_again() {
 }
 
 #[test]
-fn a_gained_vip_is_announced_at_its_times() {
-    for gained in ["10.77.0.210", "fd77::210"].map(|vip| vip.parse().unwrap()) {
-        let mut responder = ready(Config::default());
-        for ms in [100, 1_100, 2_200, 4_000] {
-            responder.handle_timeout(at(ms));
-        }
-        drain(&mut responder);
-
-        responder.handle_input(at(5_000), Input::SetVips(VIPS.into_iter().chain([gained]).collect()));
-        let mut log = vec![(0, announced(&drain(&mut responder)))];
-        while let Some(due) = responder.poll_timeout() {
-            responder.handle_timeout(due);
-            log.push((due.since(at(5_000)).as_millis(), announced(&drain(&mut responder))));
-        }
-
-        assert_eq!(log, [0, 100, 1_100, 2_200, 4_000].map(|ms| (ms, announcements(MAC, &[gained]))));
-    }
-}
-
-#[test]
 fn announcements_go_to_everyone_from_our_address() {
     for (Family { vip, .. }, to) in FAMILIES.into_iter().zip([MacAddr::BROADCAST, MacAddr([0x33, 0x33, 0, 0, 0, 1])]) {
         let mut responder = Responder::new(Config::default());
@@ -495,7 +551,7 @@ fn announcements_go_to_everyone_from_our_address() {
         let outputs = drain(&mut responder);
         assert_eq!(announced(&outputs), announcements(MAC, &[vip]));
         for output in outputs {
-            let Output::Send { frame, .. } = output else { panic!("{output:?}") };
+            let Output::Send { frame, .. } = output else { continue };
             let (header, packet) = Packet::parse_frame(frame.as_bytes()).unwrap();
             assert_eq!(header.destination, to);
             assert_eq!(header.source, MAC);

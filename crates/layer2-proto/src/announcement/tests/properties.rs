@@ -40,7 +40,7 @@ impl Announcer for Schedule {
         Schedule::lose(self, vip);
     }
     fn take_due(&mut self, now: Timestamp) -> Option<IpAddr> {
-        Schedule::take_due(self, now)
+        Schedule::take_due(self, now).map(|(vip, _)| vip)
     }
     fn poll_timeout(&self) -> Option<Timestamp> {
         Schedule::poll_timeout(self)
@@ -143,7 +143,7 @@ impl Announcer for Broken {
                 return Some(vip);
             }
         }
-        self.inner.take_due(now)
+        self.inner.take_due(now).map(|(vip, _)| vip)
     }
     fn poll_timeout(&self) -> Option<Timestamp> {
         self.inner.poll_timeout()

@@ -187,7 +187,7 @@ fn is_verdict(output: &Output) -> bool {
     match output {
         Output::Ignored(_) => true,
         Output::Send { purpose, .. } => matches!(purpose, Purpose::Answer { .. }),
-        Output::ForeignClaim { .. } => false,
+        Output::SolicitRouters { .. } | Output::ForeignClaim { .. } => false,
     }
 }
 
@@ -200,6 +200,10 @@ fn check_outputs(
     for output in outputs {
         match output {
             Output::Ignored(_) => {}
+            Output::SolicitRouters { vip, .. } => {
+                prop_assert!(last.vips.contains(vip), "not a vip of ours");
+                prop_assert!(last.valid_until.is_none_or(|until| now < until), "fenced");
+            }
             Output::ForeignClaim { vip, mac } => {
                 prop_assert!(last.vips.contains(vip));
                 prop_assert_ne!(*mac, MAC, "our own frames are no conflict");
