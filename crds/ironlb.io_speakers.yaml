@@ -614,6 +614,9 @@ spec:
                 items:
                   description: An address that this node could announce but does not.
                   properties:
+                    answeringNode:
+                      description: "With the reason `WrongResponder`: the node whose MAC address was in the answer, if any."
+                      type: string
                     message:
                       description: A human-readable explanation of the reason.
                       type: string

@@ -31,6 +31,14 @@ spec:
           status:
             description: The summary of the speaker's report.
             properties:
+              answeredByOtherNode:
+                description: >-
+                  The addresses whose only answer had the MAC address of a node other than the
+                  owner.
+                items:
+                  type: string
+                maxItems: 100
+                type: array
               blockedPaths:
                 description: The nodes whose forwarded packets did not reach this node in the last check.
                 items:
@@ -57,8 +65,8 @@ spec:
                 type: boolean
               failedProbes:
                 description: >-
-                  The addresses of other nodes for which the probes of this node did not get
-                  exactly one reply.
+                  The addresses of other nodes for which the probes of this node got no answer,
+                  several, or one from outside the cluster.
                 items:
                   type: string
                 maxItems: 100

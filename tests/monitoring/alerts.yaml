@@ -236,6 +236,7 @@ tests:
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="NotYetAnnounced"}', values: 2x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="NoLocalEndpoint"}', values: 2x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="MultipleResponders"}', values: 2x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="WrongResponder"}', values: 2x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="RejectedByPolicy"}', values: 2x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="NoMatchingEip"}', values: 2x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="InfrastructureAddress"}', values: 2x30}
@@ -248,6 +249,8 @@ tests:
           - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="NoLocalEndpoint"}
             value: 1
           - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="MultipleResponders"}
+            value: 1
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="WrongResponder"}
             value: 1
           - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="RejectedByPolicy"}
             value: 1

@@ -21,7 +21,7 @@ groups:
       - alert: IronlbAddressUnreachable
         expr: |-
           max by (cluster, namespace, eip, reason) (sum without (service_namespace) (
-            ironlb_addresses_unannounced{reason!~"NoEndpoints|NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|InfrastructureAddress|OpenElbRunning"}
+            ironlb_addresses_unannounced{reason!~"NoEndpoints|NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|WrongResponder|RejectedByPolicy|NoMatchingEip|InfrastructureAddress|OpenElbRunning"}
           ))
         for: 1m
         labels: {severity: critical}
@@ -35,7 +35,7 @@ groups:
       - alert: IronlbServiceNotAnnounced
         expr: |-
           max by (cluster, namespace, service_namespace, reason) (sum without (eip) (
-            ironlb_addresses_unannounced{reason=~"NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|InfrastructureAddress|OpenElbRunning"}
+            ironlb_addresses_unannounced{reason=~"NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|WrongResponder|RejectedByPolicy|NoMatchingEip|InfrastructureAddress|OpenElbRunning"}
           ))
         for: 2m
         labels: {severity: warning}

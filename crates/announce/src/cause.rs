@@ -1,6 +1,5 @@
 //! Why this node does not announce a vip.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -78,6 +77,8 @@ pub enum WithholdCause {
     NotAnswered,
     /// Another node owns the vip, and these hosts answer for it.
     SeveralAnswer { hosts: Vec<MacAddr> },
+    /// Another node owns the vip, and the only answer has a MAC address that is not the owner's. `node` has that address.
+    WrongAnswer { host: MacAddr, node: Option<NodeName> },
     /// An older Service has the address, and a port in common with `service`.
     PortClash { service: ServiceId, older: ServiceId, port: Port },
     /// The vip is announced from a node without an endpoint of `service`. `others` are the first Services of its
@@ -88,15 +89,6 @@ pub enum WithholdCause {
 }
 
 impl WithholdCause {
-    /// The reason for a vip of another node for which not exactly one host answers.
-    pub(crate) fn of_wrong_answers(hosts: &BTreeSet<MacAddr>) -> Self {
-        if hosts.is_empty() {
-            Self::NotAnswered
-        } else {
-            Self::SeveralAnswer { hosts: hosts.iter().copied().collect() }
-        }
-    }
-
     /// True if all nodes have this reason.
     pub(crate) fn is_of_all_nodes(&self) -> bool {
         matches!(
@@ -152,6 +144,7 @@ impl WithholdCause {
             Self::OwnerCutOff { .. } => Reason::ApiServerUnreachable,
             Self::NotAnswered => Reason::NoArpReply,
             Self::SeveralAnswer { .. } => Reason::MultipleResponders,
+            Self::WrongAnswer { .. } => Reason::WrongResponder,
             Self::PortClash { .. } => Reason::PortConflict,
         }
     }
@@ -283,8 +276,8 @@ impl fmt::Display for WithholdCause {
             ),
             Self::ElectedElsewhere { node } => write!(f, "node {node} is elected to announce this address"),
             Self::NotAnswered => f.write_str(
-                "no host answered three probes for the address from this node; common causes are Wi-Fi, anti-spoofing \
-                 in a hypervisor or cloud, and ARP inspection on a switch",
+                "no host answered the probes for the address from this node; common causes are Wi-Fi, anti-spoofing \
+                 in a hypervisor or cloud, and ARP inspection or suppression on a switch",
             ),
             Self::SeveralAnswer { hosts } => {
                 let hosts: Vec<String> = hosts.iter().map(MacAddr::to_string).collect();
@@ -295,6 +288,16 @@ impl fmt::Display for WithholdCause {
                     hosts.join(", ")
                 )
             }
+            Self::WrongAnswer { host, node: Some(node) } => write!(
+                f,
+                "the only answer for the address has the MAC address {host} of node {node}, so clients may reach the \
+                 wrong node; a switch with ARP or ND suppression may have an old entry"
+            ),
+            Self::WrongAnswer { host, node: None } => write!(
+                f,
+                "the only answer for the address has the MAC address {host}, which no node has, so clients may reach \
+                 another host; identify that host by its MAC address"
+            ),
             Self::PortClash { service, older, port } => write!(
                 f,
                 "not announced for Service {service}: Service {older} was assigned the address first, and both use \
@@ -378,6 +381,7 @@ mod tests {
             ElectedElsewhere { node: "n".into() },
             NotAnswered,
             SeveralAnswer { hosts: Vec::new() },
+            WrongAnswer { host: MacAddr::BROADCAST, node: None },
             PortClash { service: id(), older: id(), port: Port { transport: Transport::Tcp, number: 80 } },
             SharedElsewhere { service: id(), others: Vec::new() },
             OwnerWithoutPod { service: id(), has_pods_elsewhere: true },

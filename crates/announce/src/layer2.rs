@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use ironlb_model::{Candidacy, EipName, InterfaceName, NodeName, NodeSet, ServiceId};
+use ironlb_model::{Candidacy, EipName, InterfaceName, MacAddr, NodeName, NodeSet, ServiceId};
 
 use crate::candidates::Candidates;
 use crate::elect::{VipCandidates, elect, rank};
@@ -95,6 +95,7 @@ struct Standing<'a> {
 
 /// The inputs of one decision, and its result so far.
 struct Round<'a> {
+    snapshot: &'a Snapshot,
     view: &'a LocalView,
     memory: &'a Memory,
     candidates: &'a Candidates<'a>,
@@ -117,7 +118,7 @@ impl<'a> Round<'a> {
         let eip_interfaces = judge.find_own_interfaces();
         let interfaces = eip_interfaces.iter().map(|(_, name)| name.clone()).collect();
         let decision = Layer2Decision { eip_interfaces, interfaces, ..Layer2Decision::default() };
-        Self { view, memory, candidates, judge, takers, with_api_server, decision }
+        Self { snapshot, view, memory, candidates, judge, takers, with_api_server, decision }
     }
 
     /// Returns the input for the election of this vip: the nodes that may own it, and the node that should keep it. The
@@ -261,9 +262,8 @@ impl<'a> Round<'a> {
 
     /// A problem that this node must report, because the owner cannot.
     fn problem_of_owner(&self, vip: IpAddr, owner: Option<&NodeName>) -> Option<WithholdCause> {
-        // The probes of this node got no answer, or several.
-        if let Some(hosts) = self.view.wrong_answers.get(&vip) {
-            return Some(WithholdCause::of_wrong_answers(hosts));
+        if let Some(cause) = self.failed_answer_check(vip, owner) {
+            return Some(cause);
         }
         // The owner has lost the API server.
         let owner = owner?;
@@ -272,6 +272,20 @@ impl<'a> Round<'a> {
             return Some(WithholdCause::OwnerCutOff { node: owner.clone() });
         }
         None
+    }
+
+    fn failed_answer_check(&self, vip: IpAddr, owner: Option<&NodeName>) -> Option<WithholdCause> {
+        let hosts: Vec<MacAddr> = self.view.wrong_answers.get(&vip)?.iter().copied().collect();
+        match hosts[..] {
+            [] => Some(WithholdCause::NotAnswered),
+            [host] => {
+                // Only the owner's report shows all its MAC addresses. The check may be older than the report or the owner.
+                let node = self.snapshot.node_with_mac(host);
+                let is_wrong = node != owner && self.snapshot.has_speaker(owner?);
+                is_wrong.then(|| WithholdCause::WrongAnswer { host, node: node.cloned() })
+            }
+            _ => Some(WithholdCause::SeveralAnswer { hosts }),
+        }
     }
 }
 

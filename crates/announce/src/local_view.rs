@@ -70,7 +70,7 @@ pub struct LocalView {
     pub owners: BTreeMap<IpAddr, NodeName>,
     /// New vips that a host outside the cluster uses, and the MAC address of the host.
     pub used: BTreeMap<IpAddr, MacAddr>,
-    /// The vips of other nodes for which no host or several hosts answer, and the hosts that answer.
+    /// The vips of other nodes for which the owner is not the only host that answers, and the hosts that answer.
     pub wrong_answers: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
     /// True if kube-proxy on this node answers. `None` before it was asked.
     pub kube_proxy: Option<bool>,

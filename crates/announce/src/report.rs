@@ -47,7 +47,8 @@ pub(crate) fn report(
 
 fn withheld_entry((vip, cause): (IpAddr, WithholdCause)) -> WithheldVip {
     let service = cause.unserved_service().cloned();
-    WithheldVip { vip, service, reason: cause.reason().name().to_owned(), message: cause.to_string() }
+    let answering_node = if let WithholdCause::WrongAnswer { node, .. } = &cause { node.clone() } else { None };
+    WithheldVip { vip, service, reason: cause.reason().name().to_owned(), message: cause.to_string(), answering_node }
 }
 
 /// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the

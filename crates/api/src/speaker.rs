@@ -493,6 +493,8 @@ pub struct WithheldVip {
     pub reason: Option<String>,
     /// A human-readable explanation of the reason.
     pub message: Option<String>,
+    /// With the reason `WrongResponder`: the node whose MAC address was in the answer, if any.
+    pub answering_node: Option<String>,
 }
 
 /// An address that another host also uses.

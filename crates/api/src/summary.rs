@@ -64,9 +64,12 @@ pub struct SummaryStatus {
     /// The addresses that the node owns in Layer 2, or has owned recently.
     #[schemars(extend("maxItems" = MAX_RECENTLY_OWNED))]
     pub recently_owned: Option<Vec<String>>,
-    /// The addresses of other nodes for which the probes of this node did not get exactly one reply.
+    /// The addresses of other nodes for which the probes of this node got no answer, several, or one from outside the cluster.
     #[schemars(extend("maxItems" = MAX_WITHHELD))]
     pub failed_probes: Option<Vec<String>>,
+    /// The addresses whose only answer had the MAC address of a node other than the owner.
+    #[schemars(extend("maxItems" = MAX_WITHHELD))]
+    pub answered_by_other_node: Option<Vec<String>>,
     /// The families in which the node forwards packets of connections that it does not know: `IPv4`, `IPv6`.
     #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub forwards: Option<Vec<String>>,
@@ -102,6 +105,7 @@ impl SummaryStatus {
         cut(&mut self.missing_proxy_rules, MAX_FAMILIES);
         cut(&mut self.recently_owned, MAX_RECENTLY_OWNED.min(2 * longest));
         cut(&mut self.failed_probes, MAX_WITHHELD);
+        cut(&mut self.answered_by_other_node, MAX_WITHHELD);
         cut(&mut self.blocked_paths, MAX_PATHS.min(longest));
         cut(&mut self.sessions, MAX_SESSIONS.min(longest));
     }

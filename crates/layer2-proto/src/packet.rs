@@ -6,7 +6,7 @@ pub mod ndp;
 
 use std::net::IpAddr;
 
-use ironlb_model::MacAddr;
+use ironlb_model::{FrameKind, MacAddr};
 use pnet_packet::Packet as _;
 use pnet_packet::ethernet::{EtherTypes, EthernetPacket};
 
@@ -118,6 +118,22 @@ impl Packet {
             Self::Ndp(ndp::Packet { kind: ndp::Kind::Advertisement, target, .. }) => (*target).into(),
         };
         Some(address).filter(|address: &IpAddr| !address.is_unspecified())
+    }
+
+    /// The kind of a frame to `destination` with this packet.
+    #[must_use]
+    pub fn kind(&self, destination: MacAddr) -> FrameKind {
+        let is_for_source = match self {
+            Self::Arp(packet) => !packet.target_ip.is_unspecified() && packet.target_ip != packet.sender_ip,
+            Self::Ndp(packet) => !packet.destination.is_multicast() && packet.destination != packet.target,
+        };
+        if self.requested().is_some() {
+            FrameKind::Request
+        } else if is_for_source && destination.is_unicast() {
+            FrameKind::Reply
+        } else {
+            FrameKind::Advertisement
+        }
     }
 
     /// The address that the sender requests. `None` if the packet is an answer or an announcement.

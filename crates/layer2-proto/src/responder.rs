@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use ironlb_model::{MacAddr, Timestamp};
+use ironlb_model::{FrameKind, MacAddr, Timestamp};
 
 use crate::announcement::{Occasion, Schedule};
 use crate::drop_reason::DropReason;
@@ -367,7 +367,8 @@ impl Responder {
         outputs
     }
 
-    /// Returns the packet and the MAC address of the interface. Fails unless another host sent a valid frame to us.
+    /// Returns the packet and the MAC address of the interface. Fails unless another host sent a valid frame to us that
+    /// can be a request or a conflict.
     fn validate_frame(&self, bytes: &[u8], packet_type: PacketType) -> Result<(Packet, MacAddr), DropReason> {
         match packet_type {
             PacketType::Outgoing => return Err(DropReason::OwnFrame),
@@ -387,6 +388,10 @@ impl Responder {
         }
         if !sender.is_unicast() {
             return Err(DropReason::SenderNotUnicast);
+        }
+        // This node may have probed the vip just before it became the owner, and proxy ARP replies up to 0.8 s late.
+        if packet.kind(header.destination) == FrameKind::Reply {
+            return Err(DropReason::Reply);
         }
         Ok((packet, mac))
     }

@@ -2,8 +2,8 @@
 //!
 //! Packet sockets send and receive past the firewall of the node, as for ARP.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future as _, poll_fn};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -12,9 +12,9 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use ironlb_host::clock::{now, thread_cpu_time};
-use ironlb_layer2_proto::packet::{Packet, arp, ndp};
+use ironlb_layer2_proto::packet::{Header, Packet, arp, ndp};
 use ironlb_layer2_proto::{Floods, Probed, datagram};
-use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Prefix, Timestamp};
+use ironlb_model::{HostFrame, Interface, InterfaceName, Interfaces, MacAddr, Probe, ProbeKind, Timestamp};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tracing::{debug, warn};
@@ -50,8 +50,8 @@ const FLOOD_OF_OTHERS: u32 = 3_000;
 pub enum Heard {
     /// A message of another speaker, or of a host that pretends to be one.
     Hello { interface: InterfaceName, payload: Vec<u8> },
-    /// A host sent ARP or Neighbor Discovery from this address.
-    Host { interface: InterfaceName, address: IpAddr, source: MacAddr },
+    /// A host sent ARP or Neighbor Discovery from an address.
+    Host { interface: InterfaceName, frame: HostFrame },
 }
 
 /// The sockets of one interface.
@@ -125,11 +125,9 @@ impl Lans {
         result.inspect_err(|error| self.close_if_unbound(interface, error))
     }
 
-    /// Probes addresses by ARP or NDP. Each has the MAC address of a node, or [`MacAddr::BROADCAST`].
-    /// `hosts` are the addresses among them that belong to gateways and nodes.
-    pub fn probe(&mut self, interface: &InterfaceName, probes: &BTreeMap<IpAddr, MacAddr>, hosts: &BTreeSet<IpAddr>) {
-        let kind_of = |address| if hosts.contains(&address) { ProbeKind::Host } else { ProbeKind::Vip };
-        if let Err(error) = self.send_probes(interface, probes, kind_of) {
+    /// Probes these addresses by ARP or NDP.
+    pub fn probe(&mut self, interface: &InterfaceName, probes: &BTreeMap<IpAddr, Probe>) {
+        if let Err(error) = self.send_probes(interface, probes) {
             warn!(iface = %interface, %error, "cannot send an ARP or NDP probe");
         }
     }
@@ -140,15 +138,10 @@ impl Lans {
     /// # Errors
     /// The interface is missing or cannot send now.
     pub fn resolve(&mut self, interface: &InterfaceName, address: IpAddr, to: MacAddr) -> io::Result<()> {
-        self.send_probes(interface, &[(address, to)].into(), |_| ProbeKind::Resolution)
+        self.send_probes(interface, &[(address, Probe { to, kind: ProbeKind::Resolution })].into())
     }
 
-    fn send_probes(
-        &mut self,
-        interface: &InterfaceName,
-        probes: &BTreeMap<IpAddr, MacAddr>,
-        kind_of: impl Fn(IpAddr) -> ProbeKind,
-    ) -> io::Result<()> {
+    fn send_probes(&mut self, interface: &InterfaceName, probes: &BTreeMap<IpAddr, Probe>) -> io::Result<()> {
         let interfaces = Arc::clone(&self.interfaces.borrow());
         let facts = interfaces.by_name.get(interface).ok_or(io::ErrorKind::NotFound)?;
         let sockets = self.open(interface, facts.index)?;
@@ -160,9 +153,9 @@ impl Lans {
         }
         sockets.hosts.values_mut().for_each(Listener::update_filter);
 
-        for (address, to) in probes {
-            let probe = probe_packet(facts, *address, *to, kind_of(*address)).ok_or(io::ErrorKind::AddrNotAvailable)?;
-            if let Err(error) = sockets.open_for(*address)?.send(probe.frame_to(*to).as_bytes()) {
+        for (address, probe) in probes {
+            let packet = probe_packet(facts, *address, *probe).ok_or(io::ErrorKind::AddrNotAvailable)?;
+            if let Err(error) = sockets.open_for(*address)?.send(packet.frame_to(probe.to).as_bytes()) {
                 self.close_if_unbound(interface, &error);
                 return Err(error);
             }
@@ -291,10 +284,11 @@ impl Lans {
             return Some(Heard::Hello { interface: interface.clone(), payload });
         }
         for socket in sockets.hosts.values_mut() {
-            while let Some((claimed, source)) = socket.read(context, &mut self.batch, parse_sender) {
-                socket.probed.count(time, claimed);
-                if let Some(address) = claimed {
-                    return Some(Heard::Host { interface: interface.clone(), address, source });
+            while let Some((header, packet)) = socket.read(context, &mut self.batch, parse_packet) {
+                socket.probed.count(time, packet.claimed());
+                if let Some(address) = packet.claimed() {
+                    let frame = HostFrame { address, mac: packet.sender_mac(), kind: packet.kind(header.destination) };
+                    return Some(Heard::Host { interface: interface.clone(), frame });
                 }
             }
         }
@@ -317,41 +311,14 @@ fn parse_hello(frame: &[u8]) -> Option<Vec<u8>> {
     datagram::parse(frame).map(<[u8]>::to_vec)
 }
 
-/// The address that the sender of an ARP or NDP frame claims, and its MAC address. A probe claims none.
-fn parse_sender(frame: &[u8]) -> Option<(Option<IpAddr>, MacAddr)> {
-    let (_, packet) = Packet::parse_frame(frame).ok()?;
-    Some((packet.claimed(), packet.sender_mac()))
-}
-
-/// Chooses the source address of a probe.
-#[derive(Debug, Clone, Copy)]
-enum ProbeKind {
-    /// The probe has no source, so it changes no neighbor table.
-    Vip,
-    /// The probe of a gateway or a node has a source only in IPv6. Without one, a host that is just testing its address
-    /// would find a conflict and give the address up (RFC 4862 section 5.4.3).
-    Host,
-    /// An ordinary request has a source in both families.
-    Resolution,
-}
-
-/// The source address for a probe of `address`. `None` if the probe needs none, or if the interface has none.
-fn probe_source(interface: &Interface, address: IpAddr, kind: ProbeKind) -> Option<IpAddr> {
-    let in_subnet = interface.prefixes.iter().find(|own| own.contains(&address)).map(Prefix::addr);
-    let link_local = interface.link_local().map(IpAddr::V6);
-    match (kind, address) {
-        (ProbeKind::Vip, _) | (ProbeKind::Host, IpAddr::V4(_)) => None,
-        // The gateway learns the source, and the link-local address is the least likely to be another host's too.
-        (ProbeKind::Host, IpAddr::V6(_)) => link_local.or(in_subnet),
-        (ProbeKind::Resolution, IpAddr::V4(_)) => in_subnet,
-        (ProbeKind::Resolution, IpAddr::V6(_)) => in_subnet.or(link_local),
-    }
+fn parse_packet(frame: &[u8]) -> Option<(Header, Packet)> {
+    Packet::parse_frame(frame).ok()
 }
 
 /// The probe for `address`. `None` if the interface has no MAC address.
-fn probe_packet(interface: &Interface, address: IpAddr, to: MacAddr, kind: ProbeKind) -> Option<Packet> {
+fn probe_packet(interface: &Interface, address: IpAddr, Probe { to, kind }: Probe) -> Option<Packet> {
     let mac = interface.mac?;
-    Some(match (probe_source(interface, address, kind), address) {
+    Some(match (kind.source(interface, address), address) {
         (Some(IpAddr::V6(source)), IpAddr::V6(address)) => {
             let probe = ndp::Packet::probe(mac, address);
             let destination = if to.is_unicast() { address } else { probe.destination };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use ironlb_model::{Candidacy, Carrier, MacAddr, NodeName, Timestamp};
+use ironlb_model::{Candidacy, Carrier, MacAddr, NodeName, Probe, Timestamp};
 
 use crate::notice::Notice;
 use crate::timing::Timing;
@@ -82,15 +82,8 @@ pub struct Election {
     pub lans: usize,
 }
 
-/// The probes to send on one LAN.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Probes {
-    /// The addresses to probe, each with the destination of its frame: one host, or [`MacAddr::BROADCAST`].
-    pub addresses: BTreeMap<IpAddr, MacAddr>,
-    /// The addresses among them that belong to gateways and nodes. Their probes must not look like IPv6 duplicate
-    /// address detection, or a host that is just starting would give up its address.
-    pub hosts: BTreeSet<IpAddr>,
-}
+/// The addresses to probe on one LAN.
+pub type Probes = BTreeMap<IpAddr, Probe>;
 
 /// What to do on the interface.
 #[derive(Debug, Clone, PartialEq, Eq)]

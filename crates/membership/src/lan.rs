@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{LinkQuality, MacAddr, NodeName, Timestamp, compare_preference};
+use ironlb_model::{FrameKind, HostFrame, LinkQuality, MacAddr, NodeName, Timestamp, compare_preference};
 
 use crate::failure_detector::members::{Deafness, Members};
 use crate::failure_detector::own_link::OwnLink;
@@ -167,12 +167,17 @@ impl Lan {
         self.run_due_steps();
     }
 
-    /// Another host has sent a frame from this address. `is_node`: the host is a node of the cluster.
-    pub fn hear_host(&mut self, now: Timestamp, address: IpAddr, host: MacAddr, is_node: bool) {
+    /// Another host has sent ARP or NDP. `node` is the node whose report has the MAC address in the frame.
+    pub fn hear_host(&mut self, now: Timestamp, frame: HostFrame, node: Option<&NodeName>) {
         self.hear_any(now);
-        self.prober.hear(address, host, is_node);
-        self.members.hear_host(address);
-        self.own_link.hear(address, host);
+        self.members.hear_host(frame);
+        self.own_link.hear(frame);
+
+        // A router with proxy ARP can reply to a request with a source, and still pass the test with `NO_HOST`.
+        let is_node = node.is_some() || self.members.tested().is_some_and(|owner| owner.has_mac(frame.mac));
+        if is_node || frame.kind != FrameKind::Reply {
+            self.prober.hear(frame.address, frame.mac, node);
+        }
     }
 
     /// Notes whether the caller had to leave frames in its sockets. While it does, each death is found 2 s later.
@@ -303,7 +308,7 @@ impl Lan {
         self.claimer.conflicts()
     }
 
-    /// The vips of other nodes for which no host or several hosts answer, and the hosts that answer.
+    /// The vips of other nodes for which the owner is not the only host that answers, and the hosts that answer.
     #[must_use]
     pub fn wrong_answers(&self) -> &BTreeMap<IpAddr, BTreeSet<MacAddr>> {
         self.answer_check.faults()
@@ -382,7 +387,7 @@ impl Lan {
         }
 
         let probes = self.prober.take_probes();
-        if !probes.addresses.is_empty() {
+        if !probes.is_empty() {
             self.outputs.push_back(Output::Probe(probes));
         }
         if self.link.is_up {
@@ -506,16 +511,15 @@ impl Lan {
 
     /// Continues the answer check, or drops its running probes while a missing answer would prove nothing.
     fn run_answer_check(&mut self) {
-        let is_owner_running =
-            self.members.tested().is_some_and(|owner| owner.is_on_time_for(SHORTEST_CHECK_DELAY, self.members.awake()));
+        let awake = self.members.awake();
         // An owner that pauses during its test answers later, and the probes of a silent node or of the own link are
         // more urgent.
-        if !is_owner_running || self.prober.has_probed_kernels() || self.own_link.is_testing(self.members.awake()) {
-            AnswerCheck::cancel_probes(&mut self.prober);
-            return;
-        }
+        let must_wait = self.prober.has_probed_kernels() || self.own_link.is_testing(awake);
+        let owner =
+            self.members.tested().filter(|owner| !must_wait && owner.is_on_time_for(SHORTEST_CHECK_DELAY, awake));
+        let Some(owner) = owner else { return AnswerCheck::cancel_probes(&mut self.prober) };
 
-        let has_changed = self.answer_check.run(&mut self.prober);
+        let has_changed = self.answer_check.run(owner, &mut self.prober);
         if has_changed {
             self.outputs.push_back(Output::Changed);
         }

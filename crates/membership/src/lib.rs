@@ -12,7 +12,7 @@
 //! | `ownership/claimer.rs` | when this node claims a free vip |
 //! | `ownership/conflicts.rs` | when a host outside the cluster has given up a new vip |
 //! | `ownership/owner_polling.rs` | on a LAN without hellos, whether the owner of a vip still answers |
-//! | `ownership/answer_check.rs` | whether exactly one host answers for each vip of another node |
+//! | `ownership/answer_check.rs` | whether only the owner answers for each vip of another node |
 //! | `failure_detector/own_link.rs` | whether the link of this node loses frames |
 //! | `ownership/owners.rs` | which node owns each vip, and when this node yields |
 //! | `ownership/other_claims.rs` | which claims and offers of other speakers count |

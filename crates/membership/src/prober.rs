@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{MacAddr, NO_HOST_V4, NO_HOST_V6};
+use ironlb_model::{MacAddr, NO_HOST_V4, NO_HOST_V6, NodeName, Probe, ProbeKind};
 
 use crate::io::Probes;
 use crate::timing::AwakeTime;
@@ -81,8 +81,17 @@ pub(crate) enum Purpose {
 pub(crate) struct Answers {
     /// All hosts, except those that do proxy ARP.
     pub(crate) hosts: BTreeSet<MacAddr>,
-    /// The nodes of the cluster.
-    pub(crate) nodes: BTreeSet<MacAddr>,
+    /// The nodes of the cluster, by their reports.
+    pub(crate) nodes: BTreeMap<MacAddr, NodeName>,
+    /// True if the last probe of an answer check had a source.
+    pub(crate) had_source: bool,
+}
+
+impl Answers {
+    /// The first host outside the cluster.
+    pub(crate) fn outsider(&self) -> Option<MacAddr> {
+        self.hosts.iter().copied().find(|host| !self.nodes.contains_key(host))
+    }
 }
 
 /// Repeated probes of the same addresses.
@@ -149,36 +158,27 @@ impl Prober {
         steps.filter(|at| *at > self.now).min()
     }
 
-    fn broadcast(&mut self, addresses: impl IntoIterator<Item = IpAddr>) {
-        self.outgoing.addresses.extend(addresses.into_iter().map(|address| (address, MacAddr::BROADCAST)));
+    /// Queues a probe to all hosts for each of these addresses.
+    pub(crate) fn broadcast(&mut self, addresses: impl IntoIterator<Item = IpAddr>, kind: ProbeKind) {
+        self.outgoing.extend(addresses.into_iter().map(|address| (address, Probe { to: MacAddr::BROADCAST, kind })));
     }
 
-    /// Queues probes for the addresses of gateways or nodes.
-    pub(crate) fn send_to_hosts(&mut self, addresses: impl Iterator<Item = IpAddr>, to: MacAddr) {
-        for address in addresses {
-            self.outgoing.addresses.insert(address, to);
-            self.outgoing.hosts.insert(address);
-        }
-    }
-
-    /// Notes that a host has answered for this address.
-    pub(crate) fn hear(&mut self, address: IpAddr, host: MacAddr, is_node: bool) {
+    /// Notes that a host has answered for this address. `node` is set if the host is a node of the cluster.
+    pub(crate) fn hear(&mut self, address: IpAddr, host: MacAddr, node: Option<&NodeName>) {
         if NO_HOST.contains(&address) {
             self.proxies.insert(host);
         }
 
         // Only a host outside the cluster can be a proxy, so the answer check looks for one only after such an answer.
         let test = self.vips.get(&Purpose::AnswerCheck).and_then(|vips| vips.get(&address));
-        let is_first_foreign_answer = !is_node && test.is_some_and(|(_, answers)| answers.hosts == answers.nodes);
+        let is_first_foreign_answer = node.is_none() && test.is_some_and(|(_, answers)| answers.outsider().is_none());
         if is_first_foreign_answer && !self.proxies.contains(&host) {
-            self.broadcast([no_host(address)]);
+            self.broadcast([no_host(address)], ProbeKind::Vip);
         }
 
         for (_, answers) in self.vips.values_mut().filter_map(|vips| vips.get_mut(&address)) {
             answers.hosts.insert(host);
-            if is_node {
-                answers.nodes.insert(host);
-            }
+            answers.nodes.extend(node.map(|node| (host, node.clone())));
         }
     }
 
@@ -186,17 +186,18 @@ impl Prober {
     ///
     /// Crate `layer2` opens its socket only for a vip or a probe. So if no probe is queued, this queues a harmless one.
     pub(crate) fn listen_for_clients(&mut self) {
-        if self.outgoing.addresses.is_empty() {
-            self.broadcast(NO_HOST.first().copied());
+        if self.outgoing.is_empty() {
+            self.broadcast(NO_HOST.first().copied(), ProbeKind::Vip);
         }
     }
 
     /// Probes a silent node by unicast, and with `asks_gateways` also the gateways.
     pub(crate) fn probe_node(&mut self, target: KernelTarget<'_>, asks_gateways: bool) {
         if asks_gateways {
-            self.send_to_hosts(target.gateways.iter().copied(), MacAddr::BROADCAST);
+            self.broadcast(target.gateways.iter().copied(), ProbeKind::Link);
         }
-        self.send_to_hosts(target.addresses.iter().copied(), target.mac);
+        let probe = Probe { to: target.mac, kind: ProbeKind::Node };
+        self.outgoing.extend(target.addresses.iter().map(|address| (*address, probe)));
     }
 
     /// Like [`Prober::probe_node`], but sends nothing and returns false at the limit of [`KERNEL_PROBES_PER_SECOND`].
@@ -210,10 +211,9 @@ impl Prober {
         true
     }
 
-    /// Sends one probe for a gateway or a node. The caller counts the answer.
-    pub(crate) fn probe_once(&mut self, address: IpAddr, to: MacAddr) {
-        self.outgoing.addresses.entry(address).or_insert(to);
-        self.outgoing.hosts.insert(address);
+    /// Sends one probe of the link test. The caller counts the answer.
+    pub(crate) fn probe_link(&mut self, address: IpAddr, to: MacAddr) {
+        self.outgoing.entry(address).or_insert(Probe { to, kind: ProbeKind::Link });
     }
 
     /// True if a silent node was probed in the last second.
@@ -246,7 +246,7 @@ impl Prober {
         &mut self,
         purpose: Purpose,
         vip: IpAddr,
-        is_enough: impl Fn(&Answers) -> bool,
+        is_enough: impl FnOnce(&Answers) -> bool,
     ) -> Option<Answers> {
         self.advance(purpose, vip, self.periodic_interval(), is_enough)
     }
@@ -260,7 +260,7 @@ impl Prober {
         purpose: Purpose,
         vip: IpAddr,
         pause: Duration,
-        is_enough: impl Fn(&Answers) -> bool,
+        is_enough: impl FnOnce(&Answers) -> bool,
     ) -> Option<Answers> {
         let vips = self.vips.entry(purpose).or_default();
         if vips.len() >= MAX_PARALLEL_SERIES && !vips.contains_key(&vip) {
@@ -276,15 +276,20 @@ impl Prober {
             return vips.remove(&vip).map(|(_, answers)| answers);
         }
 
+        // A filter may drop probes without a source.
+        let is_unanswered = series.sent > 0 && answers.hosts.is_empty();
+        let has_source = purpose == Purpose::AnswerCheck && (is_unanswered || answers.had_source);
         *series = series.with_probe(self.now + pause);
         match purpose {
             // A claim looks for proxy ARP with each probe. It cannot wait for a further one, because some proxies answer
             // late on purpose.
-            Purpose::Claim => self.broadcast([no_host(vip)]),
+            Purpose::Claim => self.broadcast([no_host(vip)], ProbeKind::Vip),
             // Only the answers to the last probe count.
-            Purpose::Conflict | Purpose::Poll | Purpose::AnswerCheck => *answers = Answers::default(),
+            Purpose::Conflict | Purpose::Poll | Purpose::AnswerCheck => {
+                *answers = Answers { had_source: has_source, ..Answers::default() }
+            }
         }
-        self.broadcast([vip]);
+        self.broadcast([vip], if has_source { ProbeKind::UnansweredVip } else { ProbeKind::Vip });
         None
     }
 
@@ -319,9 +324,9 @@ mod tests {
         let began = prober.now();
         loop {
             let answers = prober.run_claim_series(VIP, true);
-            for address in prober.take_probes().addresses.into_keys() {
+            for address in prober.take_probes().into_keys() {
                 let answering = hosts.iter().filter(|(_, addresses)| addresses.contains(&address));
-                answering.for_each(|(host, _)| prober.hear(address, *host, false));
+                answering.for_each(|(host, _)| prober.hear(address, *host, None));
             }
             if let Some(answers) = answers {
                 assert_eq!(prober.now().since(began), NEW_VIP_PROBE_TIME, "{hosts:?}");
@@ -338,7 +343,7 @@ mod tests {
         for millis in (0..12_000_u16).step_by(25) {
             prober.set_time(AwakeTime::from_millis(millis.into()));
             left.retain(|vip| prober.run_claim_series(*vip, true).is_none());
-            frames += prober.take_probes().addresses.keys().filter(|address| !NO_HOST.contains(address)).count();
+            frames += prober.take_probes().keys().filter(|address| !NO_HOST.contains(address)).count();
             assert!(frames <= usize::from(100 * (1 + millis / 300)), "{frames} frames after {millis} ms");
         }
         assert!(left.is_empty(), "{} vips are left", left.len());
@@ -357,17 +362,21 @@ mod tests {
     }
 
     #[test]
-    fn only_gateways_and_nodes_are_probed_as_hosts() {
-        let [gateway, silent, expected, watched] = [1, 2, 3, 4].map(|last| IpAddr::from([192, 0, 2, last]));
+    fn gateways_and_the_link_test_get_probes_with_a_source() {
+        let [gateway, silent, watched] = [1, 2, 3].map(|last| IpAddr::from([192, 0, 2, last]));
         let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[silent], gateways: &[gateway].into() };
         let mut prober = Prober::default();
 
-        prober.send_to_hosts([expected].into_iter(), MacAddr::BROADCAST);
+        prober.probe_link(silent, target.mac);
+        prober.probe_link(watched, MacAddr([4; 6]));
         prober.probe_node(target, true);
-        prober.probe_once(watched, MacAddr([4; 6]));
         prober.run_claim_series(VIP, true);
 
-        assert_eq!(prober.take_probes().hosts, [gateway, silent, expected, watched].into());
+        let probes = prober.take_probes();
+        assert_eq!(probes[&gateway].kind, ProbeKind::Link);
+        assert_eq!(probes[&watched].kind, ProbeKind::Link);
+        assert_eq!(probes[&silent].kind, ProbeKind::Node, "a switch could answer a probe with a source");
+        assert_eq!(probes[&VIP].kind, ProbeKind::Vip);
     }
 
     #[test]

@@ -79,7 +79,7 @@ pub use patch::{
     WriteOutcome,
 };
 pub use pools::{EipIndex, Overlap, Pools};
-pub use probe::{NO_HOST_V4, NO_HOST_V6};
+pub use probe::{FrameKind, HostFrame, NO_HOST_V4, NO_HOST_V6, Probe, ProbeKind};
 pub use reason::{Reason, Severity};
 pub use rules::{
     FailoverPort, Hop, NeighborEntry, Outage, PROBE_PORT, PathProbe, PodFailover, ProbeTag, Rejected, Replies,

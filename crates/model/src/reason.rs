@@ -33,7 +33,7 @@ impl Reason {
             NoFreeAddress => &[EipExhausted],
             AddressTaken => &[ReservationHeld],
             AddressOutsideSubnet => &[AddressNotInEip],
-            MultipleResponders | InfrastructureAddress => &[AddressOnInterface],
+            MultipleResponders | WrongResponder | InfrastructureAddress => &[AddressOnInterface],
             ServiceUnreachable => &[IpForwardingDisabled, PortWithoutEndpoints],
             NoLocalEndpoint => &[NodeExcluded],
             AddressUnreachable | ConnectionNotVerified => &[
@@ -116,7 +116,7 @@ mod tests {
             SourceRangesIncomplete \
             SpeakerNotHeard SpeakerNotReady StateDirectoryUnusable \
             StatusNotWritten StatusTruncated StrictArpDisabled TakenOver \
-            Unrecognized UnstableHellos WaitingForEip WritesReverted";
+            Unrecognized UnstableHellos WaitingForEip WritesReverted WrongResponder";
 
         let mut names: Vec<&str> = Reason::CHAPTERS.iter().flat_map(|(_, all)| *all).map(|one| one.name()).collect();
         names.sort_unstable();

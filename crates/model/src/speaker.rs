@@ -90,6 +90,8 @@ pub struct WithheldVip {
     pub reason: String,
     /// The message.
     pub message: String,
+    /// With [`Reason::WrongResponder`]: the node that has the wrong MAC address, if any.
+    pub answering_node: Option<NodeName>,
 }
 
 impl WithheldVip {
@@ -103,10 +105,10 @@ impl WithheldVip {
             .any(|one| reason == *one)
     }
 
-    /// True if another node owns the vip, and this node's probes did not get exactly one reply.
+    /// True if another node owns the vip, and has failed the answer check of this node.
     #[must_use]
     pub fn is_failed_probe(&self) -> bool {
-        self.reason == Reason::NoArpReply || self.reason == Reason::MultipleResponders
+        [Reason::NoArpReply, Reason::MultipleResponders, Reason::WrongResponder].iter().any(|one| self.reason == *one)
     }
 }
 

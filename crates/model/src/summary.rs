@@ -37,8 +37,10 @@ pub struct SpeakerSummary {
     pub key_id: Option<String>,
     /// The vips that the node owns, or owned within the draining time.
     pub recently_owned: BTreeSet<IpAddr>,
-    /// The vips of other nodes for which the probes of this node did not get exactly one reply.
+    /// The vips of other nodes that failed the answer check of this node, except those in `answered_by_other_node`.
     pub failed_probes: BTreeSet<IpAddr>,
+    /// The vips whose only answer had the MAC address of a node other than the owner. A switch probably has an old entry.
+    pub answered_by_other_node: BTreeSet<IpAddr>,
     /// The families in which the node forwards packets of connections that it does not know.
     pub forwards: BTreeSet<IpFamily>,
     /// The paths on which forwarded packets do not reach this node.
@@ -86,6 +88,7 @@ impl SpeakerSummary {
 
 impl From<&SpeakerReport> for SpeakerSummary {
     fn from(report: &SpeakerReport) -> Self {
+        let failed = report.withheld.iter().filter(|one| one.is_failed_probe());
         Self {
             node: report.node.clone(),
             ready: report.ready,
@@ -98,7 +101,8 @@ impl From<&SpeakerReport> for SpeakerSummary {
             unusable_gateways: report.unusable_gateways.keys().cloned().collect(),
             key_id: report.key_id.clone(),
             recently_owned: report.recently_owned.iter().chain(report.owned.keys()).copied().collect(),
-            failed_probes: report.withheld.iter().filter(|one| one.is_failed_probe()).map(|one| one.vip).collect(),
+            failed_probes: failed.clone().filter(|one| one.answering_node.is_none()).map(|one| one.vip).collect(),
+            answered_by_other_node: failed.filter(|one| one.answering_node.is_some()).map(|one| one.vip).collect(),
             forwards: report.forwards.clone(),
             blocked_paths: report.blocked_paths.clone(),
             bgp: BgpSummary {
@@ -108,6 +112,14 @@ impl From<&SpeakerReport> for SpeakerSummary {
                 booting: report.bgp.booting,
             },
         }
+    }
+}
+
+impl<E> crate::Snapshot<SpeakerSummary, E> {
+    /// The node whose report has this MAC address, also if the report has expired.
+    #[must_use]
+    pub fn node_with_mac(&self, mac: MacAddr) -> Option<&NodeName> {
+        self.speakers.values().find(|report| report.macs.contains(&mac)).map(|report| &report.node)
     }
 }
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ironlb_announce::{Drain, Established, Objects, ProxyAnswer, ProxyProbe, Snapshot, Step};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
-    BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
-    ServiceId, SpeakerReport, Timestamp, WallTime,
+    BlockedPath, Carrier, DefaultGateway, HelloKey, HostFrame, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName,
+    Prefix, ServiceId, SpeakerReport, Timestamp, WallTime,
 };
 use ironlb_nftables_rules::{Incarnations, LostNodes, RuleDecision};
 
@@ -70,14 +70,12 @@ pub enum Input<'a> {
     Unsent(&'a InterfaceName),
     /// The last [`Output::Answer`] failed on some interface.
     AnswerFailed,
-    /// A host on the LAN sent a frame from this address, for example an answer to [`Output::Probe`].
+    /// A host on the LAN sent a frame from its address, for example an answer to [`Output::Probe`].
     Host {
         /// The interface.
         interface: &'a InterfaceName,
-        /// The address of the host.
-        address: IpAddr,
-        /// The MAC address of the host.
-        source: MacAddr,
+        /// The frame.
+        frame: HostFrame,
     },
     /// Another host announces a vip of this node.
     Claimed {

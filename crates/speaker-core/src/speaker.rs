@@ -97,7 +97,7 @@ pub struct Speaker {
     /// Since when and why this node answers for each vip.
     taken: BTreeMap<IpAddr, Taken>,
     conflicts: HeardConflicts,
-    /// The vips for which a node has reported that not exactly one host answers.
+    /// The vips for which a node has reported a failed answer check.
     answered_wrongly: BTreeSet<IpAddr>,
     /// When each vip was defended.
     defended: BTreeMap<IpAddr, Timestamp>,
@@ -189,7 +189,7 @@ impl Speaker {
                 }
             }
             Input::AnswerFailed => self.answer_again_at = Some(self.now + RETRY),
-            Input::Host { interface, address, source } => self.hear_host(interface, address, source),
+            Input::Host { interface, frame } => self.hear_host(interface, frame),
             Input::Claimed { interface, vip, source } => self.hear_claim(interface, vip, source),
             Input::Adopt { claims, is_handed_over } => self.adopt(claims, is_handed_over),
             Input::LockAsked => self.begin_hand_over(),

@@ -160,7 +160,7 @@ impl Loop {
                     self.handle_input(Input::Unsent(&interface));
                 }
             }
-            Output::Probe(interface, probes) => self.lans.probe(&interface, &probes.addresses, &probes.hosts),
+            Output::Probe(interface, probes) => self.lans.probe(&interface, &probes),
             Output::Decided(decision) => {
                 self.context.metrics.count_decision();
                 // The worker ends only with the process.
@@ -220,9 +220,7 @@ impl Loop {
             Heard::Hello { interface, payload } => {
                 self.handle_input(Input::Hello { interface: &interface, payload: &payload })
             }
-            Heard::Host { interface, address, source } => {
-                self.handle_input(Input::Host { interface: &interface, address, source })
-            }
+            Heard::Host { interface, frame } => self.handle_input(Input::Host { interface: &interface, frame }),
         }
     }
 

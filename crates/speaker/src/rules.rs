@@ -312,6 +312,6 @@ impl RulesLoop {
 fn frame_of(heard: Heard) -> Frame {
     match heard {
         Heard::Hello { interface, .. } => Frame { interface, sender: None },
-        Heard::Host { interface, address, source } => Frame { interface, sender: Some((address, source)) },
+        Heard::Host { interface, frame } => Frame { interface, sender: Some((frame.address, frame.mac)) },
     }
 }

@@ -196,6 +196,7 @@ pub(crate) fn summary_status(summary: &SpeakerSummary) -> SummaryStatus {
         key_id: summary.key_id.clone(),
         recently_owned: texts(&summary.recently_owned),
         failed_probes: texts(&summary.failed_probes),
+        answered_by_other_node: texts(&summary.answered_by_other_node),
         forwards: texts(&summary.forwards),
         blocked_paths: Some(summary.blocked_paths.iter().map(blocked_path).collect()),
         booting: summary.bgp.booting.then_some(true),
@@ -295,8 +296,9 @@ fn missing_hellos(missing: &BTreeMap<InterfaceName, (MissingHellos, WallTime)>) 
     let message = match kind {
         MissingHellos::All => format!(
             "no hellos from other speakers arrive on {interfaces}, although they run and their nodes are on this LAN; \
-             until hellos arrive, a failover takes up to 3 s, plus 0.5 s for each node on the LAN; configure the \
-             switch to allow unicast and broadcast traffic to UDP port 1021"
+             if the switch only filters hellos, a failover takes up to 3 s, plus 0.5 s for each node on the LAN; if it \
+             isolates the ports, each node answers for every address, and clients may stay on a failed node; allow \
+             unicast and broadcast traffic to UDP port 1021, and turn off port isolation between the nodes"
         ),
         MissingHellos::Unicast => format!(
             "hellos from another speaker arrive on {interfaces} by broadcast, but not by unicast, so a failover takes \
@@ -410,6 +412,7 @@ fn withheld(vip: &ironlb_model::WithheldVip) -> WithheldVip {
         service: vip.service.as_ref().map(ToString::to_string),
         reason: Some(vip.reason.clone()),
         message: Some(vip.message.clone()),
+        answering_node: vip.answering_node.as_ref().map(ToString::to_string),
     }
 }
 
@@ -433,7 +436,8 @@ mod tests {
         let [owned, drained] = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
         let mac = ironlb_model::MacAddr([2; 6]);
         let router = RouterIdentity { asn: Asn::new(65001).unwrap(), id: [192, 0, 2, 254].into() };
-        let reasons = [Reason::NoArpReply, Reason::NoEndpoints].map(|reason| reason.name().to_owned());
+        let reasons =
+            [Reason::NoArpReply, Reason::WrongResponder, Reason::NoEndpoints].map(|reason| reason.name().to_owned());
         let prefixes = vec!["192.0.2.9/24".parse().unwrap()];
         // Without `..`, so that a new field gets a value here.
         let report = SpeakerReport {
@@ -474,11 +478,12 @@ mod tests {
                 .map(|reason| ironlb_model::WithheldVip {
                     vip: drained,
                     service: None,
+                    answering_node: (reason == Reason::WrongResponder).then(|| "n3".into()),
                     reason,
                     message: "why".to_owned(),
                 })
                 .into(),
-            withheld_count: 2,
+            withheld_count: 3,
             conflicts: vec![ReportedConflict { vip: owned, mac, last_heard: WallTime(1) }],
         };
 

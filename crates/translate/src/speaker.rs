@@ -105,6 +105,7 @@ pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerSummary {
         key_id: status.key_id.clone(),
         recently_owned: texts(&status.recently_owned).filter_map(parse_stored).collect(),
         failed_probes: texts(&status.failed_probes).filter_map(parse_stored).collect(),
+        answered_by_other_node: texts(&status.answered_by_other_node).filter_map(parse_stored).collect(),
         forwards: texts(&status.forwards).filter_map(family_of).collect(),
         blocked_paths: status.blocked_paths.iter().flatten().filter_map(blocked_path).collect(),
         bgp,
@@ -202,6 +203,7 @@ fn read_withheld(status: &api::SpeakerStatus, problems: &mut Problems) -> Vec<Wi
             service: entry.service.as_deref().and_then(ServiceId::parse),
             reason: entry.reason.clone().unwrap_or_default(),
             message: entry.message.clone().unwrap_or_default(),
+            answering_node: entry.answering_node.as_deref().map(Into::into),
         });
     }
     withheld.sort_unstable();

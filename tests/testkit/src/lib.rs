@@ -260,6 +260,7 @@ pub fn add_speaker(snapshot: &mut Snapshot, node: &str, answers: &[(&str, &str)]
         service: None,
         reason: (*reason).to_owned(),
         message: (*message).to_owned(),
+        answering_node: None,
     });
     let report = SpeakerReport {
         node: name.clone(),

@@ -142,6 +142,7 @@ fn withhold(site: &mut Snapshot, node: &str, vip: &str, reason: &str) {
         service: None,
         reason: reason.to_owned(),
         message: "m".to_owned(),
+        answering_node: None,
     });
 }
 
@@ -671,7 +672,7 @@ fn condition_has_the_state_of_each_address() {
     advertise(&mut two, "n1", &["10.0.0.1"], &["leaf1"]);
     let report = std::sync::Arc::make_mut(two.speakers.get_mut(&NodeName::from("n1")).unwrap());
     let (reason, message) = ("AddressFamilyNotEnabled".to_owned(), "no session carries the IPv6 address".to_owned());
-    report.withheld = vec![WithheldVip { vip: ip("fd00::1"), service: None, reason, message }];
+    report.withheld = vec![WithheldVip { vip: ip("fd00::1"), service: None, reason, message, answering_node: None }];
     let message = "10.0.0.1: advertised by at least one node; fd00::1: no node announces the address (n1: no session carries the IPv6 address)";
     assert_eq!(announced(&two), text(ConditionStatus::False, "AddressFamilyNotEnabled", message));
 }

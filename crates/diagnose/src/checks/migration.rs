@@ -20,7 +20,7 @@ pub(super) fn replace_expected_findings(snapshot: &Snapshot, ironlb: &Installati
 /// True if the finding is normal after the hand-over, while the speakers of the former load balancer still run.
 fn is_caused_by_old_speakers(finding: &ObjectFinding) -> bool {
     match finding.reason {
-        Reason::MultipleResponders | Reason::NotYetAnnounced => true,
+        Reason::MultipleResponders | Reason::WrongResponder | Reason::NotYetAnnounced => true,
         // These speakers still advertise the Service. A session that is down on another node has its own finding.
         Reason::BgpSessionDown | Reason::NoLocalEndpoint => finding.subject.service().is_some(),
         _ => false,

@@ -17,7 +17,7 @@ const NODE_FIREWALL: &str = "check that the nodes' firewall allows forwarding";
 const NODE_AS_GATEWAY: &str = "if a node is this machine's VPN gateway or router, it drops the packets unless it has a \
                                pod, so set externalTrafficPolicy to Cluster (docs/neighbors.md#tailscale)";
 const FILTERS: &str = "look for a firewall rule that matches the address, or for a filter on the LAN: \
-                       a hypervisor's anti-spoofing, Wi-Fi or ARP inspection";
+                       a hypervisor's anti-spoofing, Wi-Fi, or ARP inspection or suppression";
 
 /// A failed attempt, and all evidence about it.
 pub(super) struct Failure<'a> {

@@ -309,13 +309,13 @@ fn a_probe_for_a_vip_is_answered_and_is_no_conflict() {
 /// of) the host's own IP address(es) configured on that interface, but the 'sender hardware address' does not match any
 /// of the host's own interface addresses, then this is a conflicting ARP packet".
 #[test]
-fn every_packet_of_another_host_with_a_vip_as_sender_is_a_conflict() {
+fn a_packet_of_another_host_with_a_vip_as_sender_is_a_conflict() {
     for Family { client, vip, other_vip, .. } in FAMILIES {
         let mut packets = Packet::announcement(OTHER_HOST, vip);
         packets.extend([
             request(OTHER_HOST, vip, client),
             request(OTHER_HOST, vip, other_vip),
-            request(CLIENT, client, vip).answer(OTHER_HOST),
+            request(MAC, vip, vip).answer(OTHER_HOST),
             Packet::probe(CLIENT, vip).answer(OTHER_HOST),
         ]);
 
@@ -328,6 +328,25 @@ fn every_packet_of_another_host_with_a_vip_as_sender_is_a_conflict() {
             assert_eq!(outputs, conflict(vip, OTHER_HOST), "{packet:?}");
         }
     }
+}
+
+#[test]
+fn a_reply_to_a_probe_with_a_source_is_no_conflict() {
+    for Family { client: own_address, vip, .. } in FAMILIES {
+        let reply = request(MAC, own_address, vip).answer(OTHER_HOST).frame_to(MAC);
+
+        let outputs = receive_frame(&mut ready(Config::default()), at(1), reply.as_bytes(), PacketType::Host);
+
+        assert_eq!(outputs, ignored(DropReason::Reply), "{vip}");
+    }
+}
+
+/// RFC 5227 section 2.6 lets a host broadcast its replies.
+#[test]
+fn a_reply_to_another_host_is_a_conflict() {
+    let reply = request(CLIENT, V4.client, V4.vip).answer(OTHER_HOST);
+
+    assert_eq!(receive(&mut ready(Config::default()), at(1), &reply), conflict(V4.vip, OTHER_HOST));
 }
 
 #[test]

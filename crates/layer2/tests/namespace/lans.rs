@@ -1,16 +1,15 @@
 //! The sockets for hellos and probes.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use ironlb_layer2::{Heard, Lans};
 use ironlb_layer2_proto::datagram;
 use ironlb_layer2_proto::packet::Packet;
-use ironlb_model::{MacAddr, successor};
+use ironlb_model::{MacAddr, Probe, ProbeKind, successor};
 
 use crate::site::{self, NIC, NIC_MAC, OTHERS, STATION, VIP, VIPS, eventually, in_namespace, ip};
-use crate::{NEW_MAC, nic};
+use crate::{NEW_MAC, answer_of_station, nic, vip_probes};
 
 /// Also on a node whose firewall drops everything.
 #[test]
@@ -35,36 +34,31 @@ fn speakers_and_answers_of_other_hosts_are_heard() {
                 assert_eq!(lans.heard().await, hello(b"one"));
             }
 
-            lans.probe(&nic(), &VIPS.map(|vip| (vip, MacAddr::BROADCAST)).into(), &BTreeSet::new());
+            lans.probe(&nic(), &vip_probes(VIPS));
             for vip in VIPS {
                 station.send(&Packet::probe(NIC_MAC, vip).answer(STATION));
-                assert_eq!(lans.heard().await, Heard::Host { interface: nic(), address: vip, source: STATION });
+                assert_eq!(lans.heard().await, answer_of_station(vip));
             }
         });
     });
 }
 
-/// A host that is just testing its own IPv6 address gives it up after a probe without a source.
 #[test]
-fn only_the_probe_of_an_ipv6_host_has_a_source() {
+fn a_probe_has_the_source_of_its_kind() {
     in_namespace(|site| {
         let station = site.station();
-        let [ipv4_host, ipv6_host] = OTHERS;
-        // The interface gets one more address in each row.
-        for (added, wanted) in
-            [("10.77.0.1/24", None), ("fd77::1/64", Some("fd77::1")), ("fe80::1/64", Some("fe80::1"))]
-        {
-            ip(&format!("address add {added} dev {NIC}"));
-            let (layer2, _observations) = site.start();
-            let _runtime = site.runtime.enter();
-            let mut lans = Lans::new(layer2.interfaces());
+        ip(&format!("address add 10.77.0.1/24 dev {NIC}"));
+        ip(&format!("address add fe80::1/64 dev {NIC}"));
+        let (layer2, _observations) = site.start();
+        let _runtime = site.runtime.enter();
+        let mut lans = Lans::new(layer2.interfaces());
 
-            for (address, wanted) in [(ipv6_host, wanted), (ipv4_host, None), (VIPS[1], None)] {
-                lans.probe(&nic(), &[(address, MacAddr::BROADCAST)].into(), &OTHERS.into());
+        for (address, own) in OTHERS.into_iter().zip(["10.77.0.1", "fe80::1"]) {
+            for (kind, wanted) in [(ProbeKind::Vip, None), (ProbeKind::Link, own.parse().ok())] {
+                lans.probe(&nic(), &[(address, Probe { to: MacAddr::BROADCAST, kind })].into());
 
                 let probes = station.listen_for(1, |seen| seen.packet.requested() == Some(address));
-                let source = probes[0].packet.claimed().map(|source| source.to_string());
-                assert_eq!(source.as_deref(), wanted, "the probe of {address} after adding {added}");
+                assert_eq!(probes[0].packet.claimed(), wanted, "{kind:?}, {address}");
             }
         }
     });
@@ -79,7 +73,7 @@ fn sockets_of_probes_are_closed_after_the_last_probe() {
         let _runtime = site.runtime.enter();
         let mut lans = Lans::new(layer2.interfaces());
 
-        lans.probe(&nic(), &[(VIP, MacAddr::BROADCAST)].into(), &BTreeSet::new());
+        lans.probe(&nic(), &vip_probes([VIP]));
 
         assert!(has_arp_socket(), "the probe has opened no socket");
         eventually("the socket is closed", || {
@@ -121,12 +115,12 @@ fn an_answer_is_read_after_a_stall_and_behind_many_hellos() {
         let mut lans = Lans::new(layer2.interfaces());
         let hello = datagram::frame(STATION, NIC_MAC, Ipv4Addr::UNSPECIFIED, b"one").expect("a short payload");
         site.runtime.block_on(async {
-            lans.probe(&nic(), &[(VIPS[0], MacAddr::BROADCAST)].into(), &BTreeSet::new());
+            lans.probe(&nic(), &vip_probes([VIPS[0]]));
             (0..150).for_each(|_| station.send_bytes(&hello));
             station.send(&Packet::probe(NIC_MAC, VIPS[0]).answer(STATION));
             // Longer than the sockets stay open after a probe.
             std::thread::sleep(Duration::from_millis(3100));
-            let answer = Heard::Host { interface: nic(), address: VIPS[0], source: STATION };
+            let answer = answer_of_station(VIPS[0]);
             assert!(lans.waiting().await.contains(&answer));
         });
     });
@@ -141,23 +135,22 @@ fn an_answer_is_read_behind_more_announcements_than_the_socket_holds() {
         for (vip, other) in VIPS.into_iter().zip(OTHERS) {
             let announcement = Packet::announcement(NEW_MAC, other).remove(0);
             let new_vips = std::iter::successors(successor(other), |vip| successor(*vip));
-            let probes: BTreeMap<_, _> = new_vips.take(250).map(|vip| (vip, MacAddr::BROADCAST)).collect();
+            let probes = vip_probes(new_vips.take(250));
             // A pause of this process hides that the LAN is busy. Without the filter, each answer is lost.
             eventually("an answer", || {
                 site.runtime.block_on(async {
                     let mut lans = Lans::new(layer2.interfaces());
-                    lans.probe(&nic(), &[(vip, MacAddr::BROADCAST)].into(), &BTreeSet::new());
+                    lans.probe(&nic(), &vip_probes([vip]));
                     (0..300).for_each(|_| station.send(&announcement));
                     lans.waiting().await;
 
-                    lans.probe(&nic(), &probes, &BTreeSet::new());
+                    lans.probe(&nic(), &probes);
                     (0..2000).for_each(|_| station.send(&announcement));
                     let used: Vec<IpAddr> = probes.keys().copied().step_by(83).collect();
                     used.iter().for_each(|vip| station.send(&Packet::probe(NIC_MAC, *vip).answer(STATION)));
 
                     let heard = lans.waiting().await;
-                    used.into_iter()
-                        .all(|address| heard.contains(&Heard::Host { interface: nic(), address, source: STATION }))
+                    used.into_iter().all(|address| heard.contains(&answer_of_station(address)))
                 })
             });
         }

@@ -13,7 +13,7 @@ use ironlb_host::clock::now;
 use ironlb_host::route::{RouteError, default_gateway, default_next_hops, route_interface};
 use ironlb_layer2::{Config, DropReason, Heard, Lans, Layer2, Limits, Observation, Rate};
 use ironlb_layer2_proto::packet::{Packet, arp};
-use ironlb_model::{InterfaceName, IpFamily, MacAddr, successor};
+use ironlb_model::{FrameKind, HostFrame, InterfaceName, IpFamily, MacAddr, Probe, ProbeKind, successor};
 use ironlb_testkit::rerun;
 
 use site::{NIC, NIC_MAC, OTHERS, STATION, Site, Station, TIMEOUT, VIP, VIPS, eventually, in_namespace, ip};
@@ -22,6 +22,15 @@ const NEW_MAC: MacAddr = MacAddr([2, 0, 0, 0, 0, 0x77]);
 
 fn nic() -> InterfaceName {
     NIC.into()
+}
+
+fn vip_probes(vips: impl IntoIterator<Item = IpAddr>) -> BTreeMap<IpAddr, Probe> {
+    vips.into_iter().map(|vip| (vip, Probe { to: MacAddr::BROADCAST, kind: ProbeKind::Vip })).collect()
+}
+
+/// How [`Lans`] reports the answer of the station to a probe without a source.
+fn answer_of_station(address: IpAddr) -> Heard {
+    Heard::Host { interface: nic(), frame: HostFrame { address, mac: STATION, kind: FrameKind::Advertisement } }
 }
 
 /// The frames of all five announcements of [`VIPS`].
@@ -617,14 +626,14 @@ fn hosts_of_other_vlans_are_not_heard() {
         let mut lans = Lans::new(layer2.interfaces());
         site.runtime.block_on(async {
             for (vip, other) in VIPS.into_iter().zip(OTHERS) {
-                lans.probe(&nic(), &[(vip, MacAddr::BROADCAST)].into(), &BTreeSet::new());
+                lans.probe(&nic(), &vip_probes([vip]));
                 let answer = Packet::probe(NIC_MAC, other).answer(STATION);
                 // A VLAN that the node has, and VLAN 300, which it does not have.
                 station.send_bytes(&unicast(&answer, NEW_MAC, &[]));
                 station.send_bytes(&unicast(&answer, NIC_MAC, &[0x81, 0x00, 0x01, 0x2c]));
 
                 station.send(&Packet::probe(NIC_MAC, vip).answer(STATION));
-                assert_eq!(lans.heard().await, Heard::Host { interface: nic(), address: vip, source: STATION });
+                assert_eq!(lans.heard().await, answer_of_station(vip));
             }
         });
     });

@@ -1,9 +1,10 @@
 //! Whether this node hears any host: rule 8 of `docs/design/membership.md`.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::MacAddr;
+use ironlb_model::ProbeKind;
 
 use crate::prober::{
     FAST_HOST_PROBE_INTERVAL, HOST_PROBE_INTERVAL, IDLE_HOST_PROBE_INTERVAL, KernelTarget, PROBES_IN_A_SERIES, Prober,
@@ -40,10 +41,16 @@ impl Hearing {
         self.heard_at
     }
 
-    /// Probes these hosts if nothing was heard for a while. A node without living speakers has no other sign.
+    /// Probes the gateways and these nodes if nothing was heard for a while. A node without living speakers has no other sign.
     ///
     /// `is_urgent` shortens that while from 10 s to 1 s.
-    pub(crate) fn search_hosts(&mut self, hosts: impl Iterator<Item = IpAddr>, is_urgent: bool, prober: &mut Prober) {
+    pub(crate) fn search_hosts(
+        &mut self,
+        gateways: &BTreeSet<IpAddr>,
+        nodes: Vec<IpAddr>,
+        is_urgent: bool,
+        prober: &mut Prober,
+    ) {
         let now = prober.now();
         if now < self.probed_at.max(self.heard_at) + self.search_interval(now, is_urgent) {
             return;
@@ -51,7 +58,8 @@ impl Hearing {
 
         self.probed_at = now;
         self.unanswered = self.unanswered.saturating_add(1);
-        prober.send_to_hosts(hosts, MacAddr::BROADCAST);
+        prober.broadcast(nodes, ProbeKind::Node);
+        prober.broadcast(gateways.iter().copied(), ProbeKind::Link);
         // A client may be the only other host.
         prober.listen_for_clients();
     }
@@ -99,6 +107,8 @@ impl Hearing {
 mod tests {
     use std::net::Ipv4Addr;
 
+    use ironlb_model::MacAddr;
+
     use super::*;
 
     const GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
@@ -109,7 +119,7 @@ mod tests {
         for millis in 0..end {
             prober.set_time(AwakeTime::from_millis(millis));
             step(&mut hearing, &mut prober);
-            if prober.take_probes().hosts.contains(&GATEWAY) {
+            if prober.take_probes().contains_key(&GATEWAY) {
                 times.push(millis);
                 if is_answered {
                     hearing.hear(prober.now());
@@ -120,7 +130,7 @@ mod tests {
     }
 
     fn search(is_urgent: bool) -> impl Fn(&mut Hearing, &mut Prober) {
-        move |hearing, prober| hearing.search_hosts([GATEWAY].into_iter(), is_urgent, prober)
+        move |hearing, prober| hearing.search_hosts(&[GATEWAY].into(), Vec::new(), is_urgent, prober)
     }
 
     #[test]

@@ -364,7 +364,7 @@ mod tests {
             }
 
             liveness.probe(now, target, hearing, &mut prober);
-            probes += prober.take_probes().addresses.len();
+            probes += prober.take_probes().len();
             liveness.count_witnesses(now);
             if liveness.is_dead(now, case.confidence) {
                 return Outcome { dead_at: Some(millis), probes };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Health, LinkQuality, MacAddr, NodeName};
+use ironlb_model::{FrameKind, Health, HostFrame, LinkQuality, MacAddr, NodeName};
 
 use crate::claim_table::ReceivedTable;
 use crate::failure_detector::hearing::Hearing;
@@ -130,6 +130,8 @@ pub(crate) struct Member {
     id: MemberId,
     node: NodeName,
     mac: MacAddr,
+    /// The MAC address that answers for `addresses`. It differs from `mac` behind a wireless bridge.
+    resolved_mac: Option<MacAddr>,
     addresses: Vec<IpAddr>,
     incarnation: u64,
     /// The sequence number of its last triggered update.
@@ -171,6 +173,7 @@ impl Member {
             id: hello.sender(),
             node: hello.node.clone(),
             mac: hello.mac,
+            resolved_mac: None,
             addresses: Vec::new(),
             incarnation: hello.incarnation,
             state_version: 0,
@@ -271,10 +274,17 @@ impl Member {
         is_suspected
     }
 
-    /// A host has sent a frame from this address, which may be that of the node.
-    pub(crate) fn hear_host(&mut self, address: IpAddr, awake: AwakeTime) {
+    /// A host has sent a frame from an address, which may be that of the node.
+    pub(crate) fn hear_host(&mut self, frame: HostFrame, awake: AwakeTime) {
+        // In IPv4, the probes of a node have no source. Proxy ARP or a switch may have sent any other reply.
+        let may_be_proxied = frame.kind == FrameKind::Reply && frame.address.is_ipv4();
+        if may_be_proxied || !self.addresses.contains(&frame.address) {
+            return;
+        }
+
+        self.resolved_mac = Some(frame.mac);
         // Only late and dead nodes are probed. An earlier frame may be the last one before a death.
-        if self.addresses.contains(&address) && !self.is_on_time(awake) {
+        if !self.is_on_time(awake) {
             self.liveness.note_running_node();
         }
     }
@@ -357,6 +367,11 @@ impl Member {
 
     pub(crate) fn mac(&self) -> MacAddr {
         self.mac
+    }
+
+    /// True if the hellos of the node have this MAC address, or if it has answered for the node's own address.
+    pub(crate) fn has_mac(&self, mac: MacAddr) -> bool {
+        self.mac == mac || self.resolved_mac == Some(mac)
     }
 
     /// The addresses of the node on this LAN.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Health, LinkQuality, LostHellos, MacAddr, NodeName};
+use ironlb_model::{Health, HostFrame, LinkQuality, LostHellos, MacAddr, NodeName};
 
 use crate::claim_table::MAX_CLAIMS;
 use crate::failure_detector::hash_ring::{AllMembers, HashRing};
@@ -293,9 +293,9 @@ impl Members {
         ended
     }
 
-    /// A host has answered for this address.
-    pub(crate) fn hear_host(&mut self, address: IpAddr) {
-        self.all.values_mut().for_each(|member| member.hear_host(address, self.awake));
+    /// A host has sent ARP or NDP.
+    pub(crate) fn hear_host(&mut self, frame: HostFrame) {
+        self.all.values_mut().for_each(|member| member.hear_host(frame, self.awake));
     }
 
     /// Counts the silence of the watched speakers from now on.
@@ -317,7 +317,7 @@ impl Members {
         if self.misses_all() {
             let nodes: Vec<_> = self.expected_alive().filter_map(|other| other.address).take(PROBED_NODES).collect();
             let is_urgent = has_waiting_vips || self.is_searching();
-            self.hearing.search_hosts(gateways.iter().copied().chain(nodes), is_urgent, prober);
+            self.hearing.search_hosts(gateways, nodes, is_urgent, prober);
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{LinkQuality, MacAddr};
+use ironlb_model::{FrameKind, HostFrame, LinkQuality, MacAddr};
 
 use crate::failure_detector::hearing::Hearing;
 use crate::failure_detector::members::Members;
@@ -122,9 +122,9 @@ impl OwnLink {
         self.inherited_at = Some(now);
     }
 
-    /// A host has sent a frame from this address.
-    pub(crate) fn hear(&mut self, address: IpAddr, mac: MacAddr) {
-        if self.awaited.take_if(|awaited| *awaited == address).is_some() {
+    /// A host has sent ARP or NDP. Only a reply counts, because a request also arrives if the probe was lost.
+    pub(crate) fn hear(&mut self, HostFrame { address, mac, kind }: HostFrame) {
+        if kind != FrameKind::Request && self.awaited.take_if(|awaited| *awaited == address).is_some() {
             let host = self.hosts.entry(address).or_default();
             host.mac = Some(mac);
             host.record(false);
@@ -179,7 +179,7 @@ impl OwnLink {
         if let Some(&(address, mac)) = targets.iter().min_by_key(|(address, _)| self.host(*address).probed_at) {
             self.hosts.entry(address).or_default().probed_at = now;
             self.awaited = Some(address);
-            prober.probe_once(address, mac);
+            prober.probe_link(address, mac);
         }
     }
 
@@ -191,6 +191,10 @@ impl OwnLink {
     ///
     /// The host with the fewest missed probes decides, because the others may have bad links of their own.
     fn judge(&mut self, hosts: &[Host], now: AwakeTime) {
+        // A filter may drop all probes. That says nothing about the link, and must not keep the test running.
+        if hosts.iter().all(|host| host.mac.is_none()) {
+            return;
+        }
         if hosts.iter().any(|host| host.answers_in_a_row >= ANSWERS_TO_CLEAR) {
             self.doubtful_until = None;
         }
@@ -272,9 +276,11 @@ mod tests {
             members.hear_any();
             prober.set_time(members.awake());
             link.run(&members, None, &mut prober);
-            for (address, mac) in prober.take_probes().addresses {
+            for (address, sent) in prober.take_probes() {
+                // The host sends requests of its own, whether it gets the probe or not.
+                link.hear(HostFrame { address, mac: sent.to, kind: FrameKind::Request });
                 if !is_lost(probe) {
-                    link.hear(address, mac);
+                    link.hear(HostFrame { address, mac: sent.to, kind: FrameKind::Reply });
                 }
             }
         }
@@ -288,6 +294,17 @@ mod tests {
         run_test(&mut link, &members, |probe| probe.is_multiple_of(25));
 
         assert_eq!(link.quality(&members), LinkQuality::Doubtful);
+    }
+
+    #[test]
+    fn a_test_ends_without_a_verdict_if_no_host_ever_answers() {
+        let members = ten_other_nodes(0);
+        let mut link = OwnLink::default();
+
+        run_test(&mut link, &members, |_| true);
+
+        assert!(!link.is_testing(AwakeTime::from_secs(20)));
+        assert_eq!(link.quality(&members), LinkQuality::Good);
     }
 
     #[test]

@@ -5,7 +5,6 @@ use std::time::Duration;
 use ironlb_model::Candidacy;
 
 use super::*;
-use crate::io::Probes;
 use crate::timing::Timing;
 use crate::wire::hello::Hello;
 
@@ -42,6 +41,11 @@ fn sent(lan: &mut Lan) -> Vec<u64> {
     outputs
         .filter_map(|output| if let Output::Hello(hello, _) = output { Some(hello.sequence) } else { None })
         .collect()
+}
+
+/// The answer to a probe without a source.
+fn answer(address: IpAddr, mac: MacAddr) -> HostFrame {
+    HostFrame { address, mac, kind: FrameKind::Advertisement }
 }
 
 /// Another speaker that owns these vips.
@@ -137,9 +141,9 @@ fn each_change_of_the_answer_check_is_an_output() {
         }
 
         // First no host answers, then two.
-        let probe = Probes { addresses: [(vip, MacAddr::BROADCAST)].into(), hosts: BTreeSet::new() };
-        if now > at(30_000) && outputs.contains(&Output::Probe(probe)) {
-            [3, 4].into_iter().for_each(|host| lan.hear_host(now, vip, MacAddr([host; 6]), false));
+        let is_probe = |output: &Output| matches!(output, Output::Probe(probes) if probes.contains_key(&vip));
+        if now > at(30_000) && outputs.iter().any(is_probe) {
+            [3, 4].into_iter().for_each(|host| lan.hear_host(now, answer(vip, MacAddr([host; 6])), None));
         }
     }
 
@@ -180,9 +184,9 @@ fn only_an_answer_of_a_host_outside_the_cluster_stops_a_probe() {
             }
             lan.handle_timeout(now);
             while let Some(output) = lan.poll_output() {
-                if matches!(output, Output::Probe(probes) if probes.addresses.contains_key(&vip)) {
+                if matches!(output, Output::Probe(probes) if probes.contains_key(&vip)) {
                     probes += 1;
-                    lan.hear_host(now, vip, MacAddr([4; 6]), is_node);
+                    lan.hear_host(now, answer(vip, MacAddr([4; 6])), is_node.then_some(&"n2".into()));
                 }
             }
         }
@@ -190,6 +194,21 @@ fn only_an_answer_of_a_host_outside_the_cluster_stops_a_probe() {
         assert_eq!(probes, 3);
         assert_eq!(lan.owners().is_own(vip), is_node);
     }
+}
+
+/// A router with `proxy_arp_pvlan` answers a request with a source, but no probe without one.
+#[test]
+fn a_reply_to_a_request_with_a_source_does_not_stop_the_claim_of_a_new_vip() {
+    let vip: IpAddr = [192, 0, 2, 7].into();
+    let mut lan = lan(at(1000));
+    elect(&mut lan, [(vip, Candidacy::Candidate { rank: 0 })].into(), [vip].into(), 1);
+
+    for now in (1000..4000).step_by(25).map(at) {
+        lan.hear_host(now, HostFrame { address: vip, mac: MacAddr([4; 6]), kind: FrameKind::Reply }, None);
+        lan.handle_timeout(now);
+    }
+
+    assert!(lan.owners().is_own(vip));
 }
 
 #[test]

@@ -203,15 +203,15 @@ impl Claimer {
 
         // The kernel of a node can answer for every vip. So its answer counts only if there are no hellos.
         if !answers.nodes.is_empty() && members.cannot_rely_on_hellos() {
-            self.start_polling(vip, answers.nodes.first().copied(), members.awake());
+            self.start_polling(vip, answers.nodes.keys().next().copied(), members.awake());
             return false;
         }
 
         // Only a new vip is left to a host outside the cluster.
-        if is_new && let Some(host) = answers.hosts.difference(&answers.nodes).next() {
+        if is_new && let Some(host) = answers.outsider() {
             self.free.remove(&vip);
-            self.conflicts.add(vip, *host, self.rank(vip), members.awake());
-            outputs.push_back(Output::Used(vip, *host));
+            self.conflicts.add(vip, host, self.rank(vip), members.awake());
+            outputs.push_back(Output::Used(vip, host));
             return false;
         }
         true

@@ -74,7 +74,7 @@ impl OwnerPolling {
             };
             self.current = None;
 
-            if let Some(owner) = answers.nodes.first() {
+            if let Some(owner) = answers.nodes.keys().next() {
                 self.vips.insert(vip, (prober.now(), Some(*owner)));
                 self.silent = None;
             } else {
@@ -154,11 +154,11 @@ mod tests {
                 assert!((0..vips).any(|n| vip(n) == free && is_silent(n)), "a node answers for {free}");
                 times.push(millis);
             }
-            for probed in prober.take_probes().addresses.into_keys() {
+            for probed in prober.take_probes().into_keys() {
                 probes += 1;
                 (0..vips)
                     .filter(|n| vip(*n) == probed && !is_silent(*n))
-                    .for_each(|n| prober.hear(probed, owner(n), true));
+                    .for_each(|n| prober.hear(probed, owner(n), Some(&"n2".into())));
             }
             if hears_hosts {
                 hearing.hear(prober.now());

@@ -232,7 +232,8 @@ reasons! {
         PingsUnanswered: Info, "Another node does not answer pings, so pod failover does not cover it. To cover it, allow \
              ICMP echo between the InternalIPs of the nodes.", "";
         MissingHellos: Error, "Hellos (heartbeats) from other speakers are not arriving, so failover is slow.",
-            "Allow unicast and broadcast traffic to UDP port 1021 between the nodes.", "high-availability.md";
+            "Allow unicast and broadcast traffic to UDP port 1021 between the nodes, and turn off port isolation between \
+             them.", "high-availability.md";
         SpeakerNotHeard: Warning, "A speaker does not receive hellos from all speakers on its LAN.",
             "Check that the speakers on these nodes run. If they do, and the nodes are on one LAN, check their links, \
              and allow unicast and broadcast traffic to UDP port 1021.";
@@ -471,12 +472,18 @@ reasons! {
         NoArpReply: Error, "A node answers for the address, but other nodes get no ARP or NDP reply.",
             "Check the network between the nodes. On Wi-Fi, set the interface to promiscuous mode. On a hypervisor or \
              in a cloud, turn off anti-spoofing for these addresses. On a switch, exempt them from Dynamic ARP \
-             Inspection. If only one node has the problem, drain that node.",
+             Inspection, or turn off ARP and ND suppression. If only one node has the problem, drain that node.",
             "troubleshooting.md#the-address-gets-no-answer";
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
             "Find the other host by its MAC address, and give it another address, or request another one for the \
              Service with the annotation `ironlb.io/addresses`. If the host is a node, look for `AddressOnInterface` \
-             or `StrictArpDisabled` in the output of `ironlb doctor`.";
+             or `StrictArpDisabled` in the output of `ironlb doctor`. If several nodes own the address, let them reach \
+             each other: check their links, and turn off port isolation between them.";
+        WrongResponder: Error, "The only answer for the address has a MAC address that is not the owner's.",
+            "If the message names a node, a switch with ARP or ND suppression probably has an old entry. Clear that \
+             entry, or turn off suppression for the nodes' network. Otherwise, find the other host by its MAC address, \
+             and give it another address. Suppression can hide the owner's answer in that case too.",
+            "layer2.md#switches-that-answer-or-filter-arp";
         RebalanceSuggested: Warning, "An address is not on its preferred node, or its node has the label \
              `node.kubernetes.io/exclude-from-external-load-balancers`, or one node answers for far more addresses \
              than the others.",
@@ -487,7 +494,7 @@ reasons! {
     "The connection test of doctor" {
         AddressUnreachable: Error, "A connection to the address failed.",
             "Start with the findings above. Then check the causes in the message, which lists the most likely one \
-             first.",
+             first. In Layer 2, a switch with ARP or ND suppression may also keep clients on the previous owner.",
             "troubleshooting.md#no-client-reaches-the-address";
         ServiceUnreachable: Error, "Packets seem to reach a node, but no pod accepts the connection.",
             "Check that the pods listen on the `targetPort`, and that no NetworkPolicy or firewall blocks the port.",

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use ironlb_announce::{Announcements, Snapshot, WithholdCause};
 use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
-use ironlb_model::{Candidacy, Interface, InterfaceName, MacAddr, NodeName, Prefix, ReportedConflict, Taken};
+use ironlb_model::{
+    Candidacy, HostFrame, Interface, InterfaceName, MacAddr, NodeName, Prefix, ReportedConflict, Taken,
+};
 
 use super::{Lifecycle, Speaker};
 use crate::{Event, HandOver, Output};
@@ -55,13 +57,13 @@ impl Speaker {
     }
 
     fn node_with(&self, mac: MacAddr) -> Option<&NodeName> {
-        self.snapshot.as_ref()?.speakers.values().find(|report| report.macs.contains(&mac)).map(|report| &report.node)
+        self.snapshot.as_ref()?.node_with_mac(mac)
     }
 
-    pub(super) fn hear_host(&mut self, interface: &InterfaceName, address: IpAddr, source: MacAddr) {
-        let is_node = self.node_with(source).is_some();
+    pub(super) fn hear_host(&mut self, interface: &InterfaceName, frame: HostFrame) {
+        let node = self.node_with(frame.mac).cloned();
         if let Some(lan) = self.lans.get_mut(interface) {
-            lan.hear_host(self.now, address, source, is_node);
+            lan.hear_host(self.now, frame, node.as_ref());
         }
     }
 
@@ -103,7 +105,9 @@ impl Speaker {
     /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a
     /// wrong MAC address.
     pub(super) fn correct_wrong_answers(&mut self, snapshot: &Snapshot) {
-        let wrong: BTreeSet<IpAddr> = failed_probes(snapshot).collect();
+        let reports = snapshot.speakers.values().filter(|report| report.ready);
+        let wrong: BTreeSet<IpAddr> =
+            reports.flat_map(|report| report.failed_probes.union(&report.answered_by_other_node)).copied().collect();
         for vip in wrong.difference(&self.answered_wrongly) {
             if let Some(interface) = self.memory.answering.get(vip) {
                 self.outputs.push_back(Output::Announce(interface.clone(), [*vip].into()));
@@ -313,12 +317,6 @@ impl Speaker {
         self.answer_again_at = None;
         self.outputs.push_back(Output::Answer(by_interface));
     }
-}
-
-/// The vips that have failed their answer check. An expired report would show its last check forever.
-pub(super) fn failed_probes(snapshot: &Snapshot) -> impl Iterator<Item = IpAddr> {
-    let current = snapshot.speakers.values().filter(|report| report.ready);
-    current.flat_map(|report| report.failed_probes.iter().copied())
 }
 
 fn lacks_local_endpoint(vip: IpAddr, decided: &Announcements) -> bool {

@@ -12,7 +12,6 @@ use ironlb_announce::Snapshot;
 use ironlb_model::{InterfaceName, Timestamp};
 
 use super::Speaker;
-use super::lans::failed_probes;
 use crate::Output;
 
 /// The shortest time between two refreshes of a node, over all its interfaces. Chosen: ARP inspection usually allows 15
@@ -101,10 +100,11 @@ impl Speaker {
         rivals.all(|(other, _)| lan.members().is_on_time(&other.node))
     }
 
-    /// True if the vip has a conflict or a failed answer check.
+    /// True if the vip has a conflict, or a failed answer check that another host may have caused.
     fn is_disputed(&self, vip: IpAddr, snapshot: &Snapshot) -> bool {
         let has_conflict = self.conflicts_with_other_hosts().iter().any(|conflict| conflict.vip == vip);
-        has_conflict || failed_probes(snapshot).any(|failed| failed == vip)
+        // An expired report would show its last check forever.
+        has_conflict || snapshot.speakers.values().any(|report| report.ready && report.failed_probes.contains(&vip))
     }
 }
 

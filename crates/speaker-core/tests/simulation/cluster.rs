@@ -15,8 +15,8 @@ use std::time::Duration;
 use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MissingProxyTables, Objects};
 use ironlb_membership::{Config, Hello, Keys, Notice, ObservationKind, Timing};
 use ironlb_model::{
-    EndpointsMap, HelloKey, Interfaces, IpFamily, MacAddr, NodeName, ReducedEndpoints, Reducer, SpeakerReport,
-    SplitMix64, Timestamp,
+    EndpointsMap, HelloKey, HostFrame, Interfaces, IpFamily, MacAddr, NodeName, ReducedEndpoints, Reducer,
+    SpeakerReport, SplitMix64, Timestamp,
 };
 use ironlb_nftables_rules::ConnectionDraining;
 use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output, Speaker, WriteThrottle};
@@ -105,7 +105,7 @@ enum Message {
     Input(Box<Input<'static>>),
     Timer,
     Hello(Lan, Vec<u8>),
-    Host(Lan, IpAddr, MacAddr),
+    Host(Lan, HostFrame),
     /// The speaker announces a vip.
     Announcement(Lan, IpAddr),
     /// The announcement of another owner arrives.
@@ -578,9 +578,7 @@ impl Cluster {
                 let payload = as_read(payload, self.bug);
                 self.input(pid, Input::Hello { interface: &interface_name(lan), payload: &payload });
             }
-            Message::Host(lan, address, source) => {
-                self.input(pid, Input::Host { interface: &interface_name(lan), address, source });
-            }
+            Message::Host(lan, frame) => self.input(pid, Input::Host { interface: &interface_name(lan), frame }),
             Message::Announcement(lan, vip) => self.announce(pid, lan, vip, Kind::Announcement),
             Message::Claimed(lan, vip, source) => {
                 self.input(pid, Input::Claimed { interface: &interface_name(lan), vip, source });
@@ -672,8 +670,8 @@ impl Cluster {
                 self.send_hello(node, frames::lan_at(&interface), &payload, &receivers);
             }
             Output::Probe(interface, probes) => {
-                for (address, to) in probes.addresses {
-                    self.probe(pid, frames::lan_at(&interface), address, to, Kind::Arp);
+                for (address, probe) in probes {
+                    self.probe(pid, frames::lan_at(&interface), address, probe, Kind::Arp);
                 }
             }
             Output::Announce(interface, vips) => {

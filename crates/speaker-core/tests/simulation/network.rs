@@ -1,6 +1,9 @@
 //! The LAN of the simulation: frames between nodes, kernels that answer ARP, a gateway, and cables that are cut.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_model::MacAddr;
 
 /// The host that is no node.
 pub(crate) const GATEWAY: u32 = u32::MAX;
@@ -14,6 +17,16 @@ pub(crate) struct Network {
     deaf: BTreeSet<u32>,
     /// A switch answers ARP for nodes without power.
     pub(crate) has_proxy: bool,
+    /// With ARP suppression, the switch answers broadcasts for the nodes, and for the vips in this table.
+    pub(crate) suppression: Option<BTreeMap<IpAddr, MacAddr>>,
+    /// A filter for source addresses.
+    pub(crate) drops_probes_without_source: bool,
+    /// A router answers each request that has a source, except for 192.0.0.8 (`proxy_arp_pvlan` of Linux).
+    pub(crate) has_private_vlan_proxy: bool,
+    /// The replies of this node have the MAC address of a bridge.
+    pub(crate) behind_wireless_bridge: Option<u32>,
+    /// Speakers also hear the probes of other speakers. In reality, they do so only while they probe themselves.
+    pub(crate) delivers_requests: bool,
     /// Hellos do not pass, but ARP does.
     pub(crate) lacks_hellos: bool,
     /// The switch drops what this node answers for vips.

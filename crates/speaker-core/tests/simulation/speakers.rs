@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MAX_OWNED, Objects};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
-use ironlb_model::{HelloKey, InterfaceName, MacAddr, Reducer, Timestamp, TrafficPolicy};
+use ironlb_model::{FrameKind, HelloKey, HostFrame, InterfaceName, MacAddr, Reducer, Timestamp, TrafficPolicy};
 use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output};
 
 use crate::cluster::{REFRESH_PERIOD, key, with_first_key};
@@ -81,6 +81,10 @@ struct Lan {
     can_send: bool,
 }
 
+fn client_request() -> HostFrame {
+    HostFrame { address: vip(99), mac: OTHER_HOST, kind: FrameKind::Request }
+}
+
 fn eth0() -> InterfaceName {
     "eth0".into()
 }
@@ -133,7 +137,7 @@ impl Lan {
                             }
                         }
                         Output::Probe(..) => {
-                            let host = Input::Host { interface: &eth0(), address: vip(99), source: OTHER_HOST };
+                            let host = Input::Host { interface: &eth0(), frame: client_request() };
                             self.speakers[n].handle_input(self.now, host);
                         }
                         Output::CloseBgp { .. } => self.speakers[n].handle_input(self.now, Input::BgpClosed),
@@ -221,7 +225,7 @@ fn a_node_sends_its_claim_before_it_answers_for_a_dead_node() {
     let mut order = Vec::new();
     for millis in (0..1000).step_by(5) {
         let now = lan.now + Duration::from_millis(millis);
-        survivor.handle_input(now, Input::Host { interface: &eth0(), address: vip(99), source: OTHER_HOST });
+        survivor.handle_input(now, Input::Host { interface: &eth0(), frame: client_request() });
         survivor.handle_timeout(now);
         order.extend(std::iter::from_fn(|| survivor.poll_output()).filter_map(|output| match output {
             Output::Hello(_, payload, _) if !Hello::parse(&payload).unwrap().part.claims.is_empty() => Some("claim"),

@@ -233,8 +233,8 @@ fn a_node_that_knows_no_address_of_another_host_still_probes() {
 
     let outputs = run(&mut lan, PAST_THE_START, &[]);
 
-    let addresses = [([192, 0, 0, 8].into(), MacAddr::BROADCAST)].into();
-    assert!(outputs.contains(&Output::Probe(Probes { addresses, ..Probes::default() })));
+    let probe = ironlb_model::Probe { to: MacAddr::BROADCAST, kind: ironlb_model::ProbeKind::Vip };
+    assert!(outputs.contains(&Output::Probe([([192, 0, 0, 8].into(), probe)].into())));
 }
 
 #[test]

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_membership::{Hello, State};
-use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Prefix};
+use ironlb_model::{
+    FrameKind, HostFrame, Interface, InterfaceName, Interfaces, MacAddr, NO_HOST_V4, Prefix, Probe, ProbeKind,
+};
 
 use super::{Bug, Cluster, Event, Message, Pid};
 use crate::network::{GATEWAY, Network};
@@ -19,8 +21,10 @@ pub(crate) const CLUSTER: Lan = 0;
 pub(crate) const FRONT: Lan = 1;
 
 /// A host outside the cluster, and a switch that does proxy ARP.
-const OUTSIDER: MacAddr = MacAddr([2, 0, 0, 9, 0, 1]);
+pub(crate) const OUTSIDER: MacAddr = MacAddr([2, 0, 0, 9, 0, 1]);
 const PROXY: MacAddr = MacAddr([2, 0, 0, 9, 0, 2]);
+/// See [`Network::behind_wireless_bridge`].
+const WIRELESS_BRIDGE: MacAddr = MacAddr([2, 0, 0, 9, 0, 3]);
 
 pub(super) fn interface_name(lan: Lan) -> InterfaceName {
     ["eth0", "eth1"][lan].into()
@@ -52,8 +56,12 @@ fn link_local(node: u32) -> IpAddr {
     ((0xfe80_u128 << 112) + 1 + u128::from(node)).to_be_bytes().into()
 }
 
+fn request(address: IpAddr, mac: MacAddr) -> HostFrame {
+    HostFrame { address, mac, kind: FrameKind::Request }
+}
+
 impl Cluster {
-    fn mac(&self, node: u32, lan: Lan) -> MacAddr {
+    pub(crate) fn mac(&self, node: u32, lan: Lan) -> MacAddr {
         let [_, _, high, low] = (0x100 + node).to_be_bytes();
         MacAddr([2, 0, u8::from(self.node(node).has_second_mac), u8::from(lan == FRONT), high, low])
     }
@@ -197,7 +205,7 @@ impl Cluster {
     }
 
     /// The kernels of the probed hosts answer, whatever their processes do.
-    pub(super) fn probe(&mut self, pid: Pid, lan: Lan, probed: IpAddr, to: MacAddr, kind: Kind) {
+    pub(super) fn probe(&mut self, pid: Pid, lan: Lan, probed: IpAddr, probe: Probe, kind: Kind) {
         let from = self.processes[pid].node;
         let node = self.all().find(|node| address(*node, lan) == probed || link_local(*node) == probed);
         if node.is_some() && self.bug == Bug::IgnoresKernels {
@@ -206,7 +214,32 @@ impl Cluster {
         if self.used.contains(&probed) {
             self.conflict_probes.push((self.millis(), from));
         }
-        let reached = self.transmit(from, lan, to, kind);
+        let reached = self.transmit(from, lan, probe.to, kind);
+        let source = self.source_of(probe.kind, from, lan, probed);
+        if source.is_none() && self.lan(lan).drops_probes_without_source {
+            return;
+        }
+
+        let reply = if source.is_some() { FrameKind::Reply } else { FrameKind::Advertisement };
+        let answer = |cluster: &mut Self, mac| {
+            let frame = HostFrame { address: probed, mac, kind: reply };
+            match kind {
+                Kind::RulesArp => cluster.receive_for_rules(pid, lan, Some((frame.address, frame.mac))),
+                _ => cluster.receive(pid, lan, Message::Host(lan, frame)),
+            }
+        };
+        if probe.to == MacAddr::BROADCAST {
+            if let Some(mac) = self.entry_of_switch(lan, probed, node).filter(|_| self.connects(lan, from, GATEWAY)) {
+                return answer(self, mac);
+            }
+            if let Some(source) = source.filter(|_| self.lan(lan).delivers_requests) {
+                self.deliver_request(lan, request(source, self.mac(from, lan)), &reached);
+            }
+            if source.is_some() && self.lan(lan).has_private_vlan_proxy && lan_of(probed) == lan && probed != NO_HOST_V4
+            {
+                answer(self, PROXY);
+            }
+        }
 
         let mut hosts: Vec<u32> = self.answering(lan, probed).collect();
         hosts.retain(|owner| self.lan(lan).drops_answers_of != Some(*owner));
@@ -216,21 +249,49 @@ impl Cluster {
         }
         hosts.retain(|host| reached.contains(host) && self.connects(lan, from, *host));
 
-        let answer = |cluster: &mut Self, source| match kind {
-            Kind::RulesArp => cluster.receive_for_rules(pid, lan, Some((probed, source))),
-            _ => cluster.receive(pid, lan, Message::Host(lan, probed, source)),
-        };
         for host in hosts {
-            let source = if host == GATEWAY { OUTSIDER } else { self.mac(host, lan) };
             if host != GATEWAY {
                 self.traffic.0.push(Frame { millis: self.millis(), from: host, kind, reaches_all: false });
             }
             if !self.is_lost(kind, self.lan(lan).link_loss(host, from)) {
-                answer(self, source);
+                answer(self, self.mac_in_replies(host, lan));
             }
         }
         if self.lan(lan).has_proxy && self.passes(lan, GATEWAY, from) {
             answer(self, PROXY);
+        }
+    }
+
+    fn source_of(&self, kind: ProbeKind, from: u32, lan: Lan, probed: IpAddr) -> Option<IpAddr> {
+        match kind {
+            // These are nearly all probes, and building the interfaces for each would slow the simulation down.
+            ProbeKind::Vip => None,
+            ProbeKind::Resolution => Some(address(from, lan)),
+            _ => kind.source(self.interfaces(from).by_name.get(&interface_name(lan))?, probed),
+        }
+    }
+
+    fn mac_in_replies(&self, host: u32, lan: Lan) -> MacAddr {
+        match host {
+            GATEWAY => OUTSIDER,
+            _ if self.lan(lan).behind_wireless_bridge == Some(host) => WIRELESS_BRIDGE,
+            _ => self.mac(host, lan),
+        }
+    }
+
+    /// What a switch with ARP suppression answers for this address, which may be that of `node`. It forgets a node whose
+    /// port is down.
+    fn entry_of_switch(&self, lan: Lan, probed: IpAddr, node: Option<u32>) -> Option<MacAddr> {
+        let entries = self.lan(lan).suppression.as_ref()?;
+        let with_carrier = node.filter(|node| !self.node(*node).is_off && !self.node(*node).is_unplugged[lan]);
+        entries.get(&probed).copied().or(with_carrier.map(|node| self.mac(node, lan)))
+    }
+
+    fn deliver_request(&mut self, lan: Lan, frame: HostFrame, reached: &[u32]) {
+        for pid in 0..self.processes.len() {
+            if reached.contains(&self.processes[pid].node) {
+                self.receive(pid, lan, Message::Host(lan, frame));
+            }
         }
     }
 
@@ -256,7 +317,7 @@ impl Cluster {
     pub(crate) fn kernel_asks(&mut self, node: u32) {
         for pid in 0..self.processes.len() {
             if self.processes[pid].node != node {
-                self.tell(pid, 1, Message::Host(CLUSTER, address(node, CLUSTER), self.mac(node, CLUSTER)));
+                self.tell(pid, 1, Message::Host(CLUSTER, request(address(node, CLUSTER), self.mac(node, CLUSTER))));
             }
         }
     }
@@ -264,7 +325,7 @@ impl Cluster {
     /// A client asks all nodes for a vip, by ARP.
     pub(crate) fn client_asks(&mut self) {
         for pid in 0..self.processes.len() {
-            self.tell(pid, 1, Message::Host(CLUSTER, site::ip("10.254.0.99"), OUTSIDER));
+            self.tell(pid, 1, Message::Host(CLUSTER, request(site::ip("10.254.0.99"), OUTSIDER)));
         }
     }
 }

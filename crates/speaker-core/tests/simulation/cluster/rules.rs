@@ -6,7 +6,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{FailoverPort, Hop, IpFamily, MacAddr, PathProbe, ProbeTag, RoutingNumbers, Rules, Timestamp};
+use ironlb_model::{
+    FailoverPort, Hop, IpFamily, MacAddr, PathProbe, Probe, ProbeKind, ProbeTag, RoutingNumbers, Rules, Timestamp,
+};
 use ironlb_nftables_rules::{
     Accepted, ConnectionDraining, Facts, Frame, Input, Output, ProxyMode, ProxySettings, RuleSettings, RulesMachine,
     Sockets,
@@ -172,7 +174,7 @@ impl Cluster {
             Output::Read(Sockets::PathProbes) => return Some(Input::PathProbes(take(&mut rules.path_probes))),
             Output::Probe { interface, address, to } => {
                 rules.listens[lan_at(&interface)] = true;
-                self.probe(pid, lan_at(&interface), address, to, Kind::RulesArp);
+                self.probe(pid, lan_at(&interface), address, Probe { to, kind: ProbeKind::Resolution }, Kind::RulesArp);
             }
             Output::Ping(to) => self.ping(pid, to),
             Output::PathProbe(probe) => self.probe_path(self.processes[pid].node, &probe),
