@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ironlb_announce::{Snapshot, Step};
 use ironlb_model::{
-    BlockedPath, EndpointsMap, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Outage, PathProbe, ProbeTag,
-    RoutingNumbers, Timestamp,
+    BlockedPath, EndpointsMap, HostFrame, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Outage, PathProbe,
+    ProbeTag, RoutingNumbers, Timestamp,
 };
 
 use crate::{ConnectionDraining, Incarnations, LostNodes, MissingRules, OwnReport, ProxyMode, RulePlan};
@@ -95,7 +95,7 @@ pub enum Input {
 pub struct Frame {
     pub interface: InterfaceName,
     /// Set for ARP and NDP, and `None` for a hello.
-    pub sender: Option<(IpAddr, MacAddr)>,
+    pub sender: Option<HostFrame>,
 }
 
 /// What the kernel has accepted of a plan. Each set has the families in which that table is loaded.

@@ -1,6 +1,7 @@
 //! The nftables rules of one node, from its decision what to announce (`docs/design/connections.md`).
 //!
 //! - `machine`: when the rules are loaded, and when other nodes are probed;
+//! - `node_macs`: where these probes go, and which answers count;
 //! - `plan`: the rules for all vips;
 //! - `draining`: to which node a packet of an unknown connection goes, and whether it arrives;
 //! - `pod_failover`: which pods get no connections, because their node is dead.
@@ -17,6 +18,7 @@ mod inputs;
 mod io;
 mod machine;
 mod missing;
+mod node_macs;
 mod placement;
 mod plan;
 mod pod_failover;

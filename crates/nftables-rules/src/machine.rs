@@ -5,10 +5,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{InterfaceName, IpFamily, ProbeTag, Reducer, ServiceMap, Timestamp};
+use ironlb_model::{InterfaceName, IpFamily, MacAddr, ProbeTag, Reducer, ServiceMap, Timestamp};
 
 use crate::io::{Accepted, Facts, Frame, Input, Output, RuleDecision, RuleSettings, Sockets, Status};
 use crate::missing::Obstacles;
+use crate::node_macs::NodeMacs;
+use crate::pod_failover::DueProbes;
 use crate::{
     ChosenPods, ConnectionDraining, DeadNodes, NodeProbes, ObservedPods, PathChecks, Placement, PodRules, ProxyMode,
     RuleInputs, RulePlan,
@@ -37,11 +39,13 @@ enum Timer {
     PathProbes,
 }
 
-/// The two senders of ARP and NDP probes. They share their sockets, but count missing answers differently.
+/// The senders of ARP and NDP probes. They share their sockets, but count missing answers differently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Prober {
     Ring,
     DeadNodes,
+    /// See [`NodeMacs::take_unconfirmed`].
+    Confirmation,
 }
 
 /// What the last plan follows from. Each other input, and each timer, causes a load by itself.
@@ -68,6 +72,7 @@ pub struct RulesMachine {
     chosen_pods: ChosenPods,
     path_checks: PathChecks,
     ring_probes: NodeProbes,
+    node_macs: NodeMacs,
     ring_nodes: BTreeSet<(InterfaceName, IpAddr)>,
     /// The round of probes that is due. It starts after the received frames are read, and after the rules are loaded if
     /// these frames show that a node has returned.
@@ -95,6 +100,7 @@ impl RulesMachine {
             chosen_pods: ChosenPods::default(),
             path_checks: PathChecks::default(),
             ring_probes: NodeProbes::default(),
+            node_macs: NodeMacs::default(),
             ring_nodes: BTreeSet::new(),
             waiting_round: None,
             check_at: Timestamp::ZERO,
@@ -172,6 +178,7 @@ impl RulesMachine {
             (Some(self.check_at), Timer::Check),
             ((!self.ring_nodes.is_empty()).then_some(self.ring_probes_at), Timer::Probes(Prober::Ring)),
             (self.dead_nodes.probe_at(), Timer::Probes(Prober::DeadNodes)),
+            (self.node_macs.confirm_at(), Timer::Probes(Prober::Confirmation)),
             (self.dead_nodes.ping_at(), Timer::Ping),
             (self.dead_nodes.update_at(), Timer::DeadNodesUpdate),
             (self.observed_pods.update_at(), Timer::ObservedPodsUpdate),
@@ -238,9 +245,11 @@ impl RulesMachine {
     fn on_frames(&mut self, frames: Vec<Frame>, now: Timestamp) {
         let mut has_node_returned = false;
         for Frame { interface, sender } in frames {
-            has_node_returned |= self.dead_nodes.hear(&interface, sender, now);
-            if let Some((address, source)) = sender {
-                has_node_returned |= self.ring_probes.hear(interface, address, source);
+            let alive =
+                sender.filter(|frame| self.node_macs.hear(interface.clone(), *frame, now)).map(|frame| frame.address);
+            has_node_returned |= self.dead_nodes.hear(&interface, alive, now);
+            if let Some(address) = alive {
+                has_node_returned |= self.ring_probes.hear(interface, address);
             }
         }
 
@@ -257,6 +266,11 @@ impl RulesMachine {
         match self.waiting_round.take() {
             Some(Prober::Ring) => self.probe_ring(now),
             Some(Prober::DeadNodes) => self.probe_dead_nodes(now),
+            Some(Prober::Confirmation) => {
+                for (interface, address) in self.node_macs.take_unconfirmed() {
+                    self.probe_node(interface, address, now);
+                }
+            }
             None => {}
         }
     }
@@ -264,8 +278,8 @@ impl RulesMachine {
     fn probe_ring(&mut self, now: Timestamp) {
         self.ring_probes_at = now + NodeProbes::INTERVAL;
         let has_node_died = self.ring_probes.next_round(&self.ring_nodes);
-        for (interface, address, to) in self.ring_probes.due() {
-            self.outputs.push_back(Output::Probe { interface: interface.clone(), address, to });
+        for (interface, address) in self.ring_probes.due() {
+            self.probe_node(interface, address, now);
         }
         if has_node_died {
             self.outputs.push_back(Output::ForgetSlowPods);
@@ -275,12 +289,21 @@ impl RulesMachine {
 
     fn probe_dead_nodes(&mut self, now: Timestamp) {
         let before = self.dead_nodes.outages();
-        for (interface, address, to) in self.dead_nodes.next_probes(now) {
-            self.outputs.push_back(Output::Probe { interface, address, to });
+        if let Some(DueProbes { interface, node, mac, witnesses }) = self.dead_nodes.next_probes(now) {
+            self.node_macs.add(interface.clone(), node, mac, now);
+            self.probe_node(interface.clone(), node, now);
+            for address in witnesses {
+                self.outputs.push_back(Output::Probe { interface: interface.clone(), address, to: MacAddr::BROADCAST });
+            }
         }
         if self.dead_nodes.outages() != before {
             self.load(now);
         }
+    }
+
+    fn probe_node(&mut self, interface: InterfaceName, address: IpAddr, now: Timestamp) {
+        let to = self.node_macs.next_destination(interface.clone(), address, now);
+        self.outputs.push_back(Output::Probe { interface, address, to });
     }
 
     fn on_ping_replies(&mut self, senders: Vec<IpAddr>, now: Timestamp) {

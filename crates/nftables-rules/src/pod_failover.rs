@@ -15,3 +15,4 @@ pub use self::chosen_pods::ChosenPods;
 pub use self::dead_nodes::DeadNodes;
 pub use self::observed_pods::ObservedPods;
 pub use self::ports::PodRules;
+pub(crate) use self::probes::DueProbes;

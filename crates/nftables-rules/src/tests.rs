@@ -263,7 +263,7 @@ fn a_dead_node_is_skipped_until_it_answers() {
     assert_eq!(node.hop(), Some(RingHop { next: 2, nodes: 2, resets: true }));
     assert_eq!(node.plan().probed.len(), 2, "the dead node and the next one get probes");
 
-    let has_returned = node.probes.hear("eth0".into(), node_address(1), ironlb_model::MacAddr([2; 6]));
+    let has_returned = node.probes.hear("eth0".into(), node_address(1));
     assert!(has_returned);
     assert_eq!(node.hop(), whole_ring);
     assert_eq!(node.plan().probed.len(), 1);

@@ -312,6 +312,6 @@ impl RulesLoop {
 fn frame_of(heard: Heard) -> Frame {
     match heard {
         Heard::Hello { interface, .. } => Frame { interface, sender: None },
-        Heard::Host { interface, frame } => Frame { interface, sender: Some((frame.address, frame.mac)) },
+        Heard::Host { interface, frame } => Frame { interface, sender: Some(frame) },
     }
 }

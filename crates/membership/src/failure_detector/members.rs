@@ -595,13 +595,14 @@ impl Members {
         let gone = self.all.values().filter(|member| !member.is_alive() && !self.is_alive(member.node()));
         let once_heard = gone.filter_map(|member| self.last_interface_of(member.node())).map(|member| {
             let is_dead = !member.has_left() && !member.liveness().has_kernel_answered();
-            (member.node(), LostHellos { last_hello: member.sequence(), is_dead })
+            (member.node(), LostHellos { last_hello: member.sequence(), mac: Some(member.mac()), is_dead })
         });
 
         let should_hear_all = !self.is_starting() && !self.cannot_rely_on_hellos();
         let senders = self.expected.iter().filter(move |other| should_hear_all && other.takes_part);
         let never_heard = senders.filter(|other| self.last_interface_of(&other.node).is_none());
-        once_heard.chain(never_heard.map(|other| (&other.node, LostHellos { last_hello: 0, is_dead: false })))
+        once_heard
+            .chain(never_heard.map(|other| (&other.node, LostHellos { last_hello: 0, mac: None, is_dead: false })))
     }
 
     /// The incarnation in the last hello of each speaker, also of a dead one.

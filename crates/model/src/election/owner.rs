@@ -55,6 +55,8 @@ pub enum LinkQuality {
 pub struct LostHellos {
     /// The sequence number of the last hello, or 0 if none has arrived. It tells two outages of a node apart.
     pub last_hello: u64,
+    /// The MAC address in that hello. `None` if the node was never heard.
+    pub mac: Option<crate::MacAddr>,
     /// True if the speaker was found dead, and the node's kernel has answered no probe of this node.
     pub is_dead: bool,
 }

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{EndpointsMap, InterfaceName, MacAddr, NodeName, Outage, Timestamp};
+use ironlb_model::{EndpointsMap, InterfaceName, NodeName, Outage, Timestamp};
 
 use super::candidates::{Candidate, candidates, pods_on};
 use super::ping_targets::PingTargets;
 use super::pings::PingedNodes;
-use super::probes::ProbedNodes;
+use super::probes::{DueProbes, ProbedNodes};
 use super::suspect::Suspect;
 use super::trust::{TRUSTED_FOR, Trust};
 use crate::{Incarnations, ProxyMode, RuleInputs};
@@ -120,9 +120,8 @@ impl DeadNodes {
         of_pods.chain([self.probed.update_at(), self.pinged.update_at(), self.trusted_until]).flatten().min()
     }
 
-    /// The probes for the node that has waited longest, each with the destination of its frame. [`DeadNodes::outages`]
-    /// may change.
-    pub fn next_probes(&mut self, now: Timestamp) -> Vec<(InterfaceName, IpAddr, MacAddr)> {
+    /// The probes for the node that has waited longest. [`DeadNodes::outages`] may change.
+    pub(crate) fn next_probes(&mut self, now: Timestamp) -> Option<DueProbes> {
         let dead = self.count_dead();
         let probes = self.probed.next_probes(now);
         self.has_new_death |= self.count_dead() > dead;
@@ -137,9 +136,10 @@ impl DeadNodes {
         address
     }
 
-    /// Records a frame of any host. `sender` is set for ARP and NDP. Returns true if the rules must change.
-    pub fn hear(&mut self, interface: &InterfaceName, sender: Option<(IpAddr, MacAddr)>, now: Timestamp) -> bool {
-        self.probed.hear(interface, sender, now)
+    /// Records a frame of any host. `alive` is the address of its sender, if the frame shows that the sender is alive.
+    /// Returns true if the rules must change.
+    pub fn hear(&mut self, interface: &InterfaceName, alive: Option<IpAddr>, now: Timestamp) -> bool {
+        self.probed.hear(interface, alive, now)
     }
 
     /// Records the reply to a ping. [`DeadNodes::outages`] may change.

@@ -36,11 +36,24 @@ pub(super) struct Target {
     interface: InterfaceName,
     /// The node's InternalIP.
     address: IpAddr,
+    /// The MAC address in its last hello on this interface, if it has sent one.
+    mac: Option<MacAddr>,
     /// Other hosts, whose answers show that this node is not cut off.
     witnesses: Vec<IpAddr>,
     /// The time from the loss to the first probe, and the time between two probes that are not urgent.
     delay: Duration,
     period: Duration,
+}
+
+/// The addresses to probe for one node.
+#[derive(Debug)]
+pub(crate) struct DueProbes {
+    pub(crate) interface: InterfaceName,
+    pub(crate) node: IpAddr,
+    /// See [`Target::mac`].
+    pub(crate) mac: Option<MacAddr>,
+    /// See [`Target::witnesses`]. Empty while this node hears other hosts anyway.
+    pub(crate) witnesses: Vec<IpAddr>,
 }
 
 impl Silence {
@@ -79,8 +92,6 @@ struct Probed {
     lost_at: Timestamp,
     /// `None` after [`WATCHED_FOR`].
     probe_at: Option<Timestamp>,
-    /// The source of the node's last answer.
-    mac: Option<MacAddr>,
     /// The last frame of any host on the interface.
     host_heard_at: Option<Timestamp>,
 }
@@ -91,7 +102,7 @@ impl Probed {
         if target.is_dead && !has_answered {
             suspect.silence = Silence { outage: Some(Outage::Short), since: Some(now), ..Silence::default() };
         }
-        Self { suspect, lost_at: now, probe_at: Some(now + target.delay), target, mac: None, host_heard_at: None }
+        Self { suspect, lost_at: now, probe_at: Some(now + target.delay), target, host_heard_at: None }
     }
 
     /// The time between two probes that are not urgent.
@@ -99,25 +110,21 @@ impl Probed {
         self.target.period.saturating_mul(if self.suspect.has_ready_pods() { 1 } else { RARER })
     }
 
-    fn probe(&mut self, now: Timestamp) -> Vec<(InterfaceName, IpAddr, MacAddr)> {
+    fn probe(&mut self, now: Timestamp) -> DueProbes {
         let silence = &mut self.suspect.silence;
         let is_silent = silence.probed_at.is_some();
         silence.count_probe(self.host_heard_at);
         silence.probed_at = Some(now);
         self.probe_at = Some(now + if silence.is_undecided() { ANSWER_WITHIN } else { self.period() });
 
-        let Target { interface, address, witnesses, .. } = &self.target;
-        // After a probe without an answer, the node may have another MAC address.
-        let mut probes = vec![(interface.clone(), *address, self.mac.take().unwrap_or(MacAddr::BROADCAST))];
-        if is_silent && self.host_heard_at.is_none_or(|at| now.since(at) >= QUIET_PERIOD) {
-            probes.extend(witnesses.iter().map(|host| (interface.clone(), *host, MacAddr::BROADCAST)));
-        }
-        probes
+        let Target { interface, address, mac, witnesses, .. } = &self.target;
+        let is_quiet = self.host_heard_at.is_none_or(|at| now.since(at) >= QUIET_PERIOD);
+        let witnesses = if is_silent && is_quiet { witnesses.clone() } else { Vec::new() };
+        DueProbes { interface: interface.clone(), node: *address, mac: *mac, witnesses }
     }
 
     /// Returns true if the node was dead.
-    fn hear_answer(&mut self, source: MacAddr, now: Timestamp) -> bool {
-        self.mac = Some(source);
+    fn hear_answer(&mut self, now: Timestamp) -> bool {
         let silence = self.suspect.end_silence(now);
         // Other frames of the node do not delay the next probe.
         if silence != Silence::default() {
@@ -198,27 +205,20 @@ impl ProbedNodes {
         Some(self.nodes.values().filter_map(|one| one.probe_at).min()?.max(self.paused_until))
     }
 
-    pub(super) fn next_probes(&mut self, now: Timestamp) -> Vec<(InterfaceName, IpAddr, MacAddr)> {
+    pub(super) fn next_probes(&mut self, now: Timestamp) -> Option<DueProbes> {
         let due = self.nodes.values_mut().filter(|one| one.probe_at.is_some_and(|at| at <= now));
-        let Some(probed) = due.min_by_key(|one| one.probe_at) else { return Vec::new() };
+        let probed = due.min_by_key(|one| one.probe_at)?;
         self.paused_until = now + BETWEEN_PROBES;
-        probed.probe(now)
+        Some(probed.probe(now))
     }
 
     /// Returns true if a dead node has returned.
-    pub(super) fn hear(
-        &mut self,
-        interface: &InterfaceName,
-        sender: Option<(IpAddr, MacAddr)>,
-        now: Timestamp,
-    ) -> bool {
+    pub(super) fn hear(&mut self, interface: &InterfaceName, alive: Option<IpAddr>, now: Timestamp) -> bool {
         let mut has_returned = false;
         for (node, probed) in self.nodes.iter_mut().filter(|(_, one)| one.target.interface == *interface) {
             probed.host_heard_at = Some(now);
-            if let Some((address, source)) = sender
-                && address == probed.target.address
-            {
-                has_returned |= probed.hear_answer(source, now);
+            if alive == Some(probed.target.address) {
+                has_returned |= probed.hear_answer(now);
                 self.answered.insert(node.clone());
             }
         }
@@ -260,6 +260,7 @@ fn target(
         is_dead: lost.get(&nic.name).is_some_and(|hellos| hellos.is_dead),
         interface: nic.name.clone(),
         address,
+        mac: lost.get(&nic.name).and_then(|hellos| hellos.mac),
         witnesses: gateway.into_iter().chain(next_node).collect(),
         delay: turns(earlier.count()),
         period: turns(others.len() + 1).max(ANSWER_WITHIN),

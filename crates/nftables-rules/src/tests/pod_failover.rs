@@ -9,7 +9,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use ironlb_model::Outage::{Long, Over, Short};
-use ironlb_model::{Endpoint, Endpoints, FailoverPort, LostHellos, MacAddr, Outage, PodAddress, SliceTargets};
+use ironlb_model::{
+    Endpoint, Endpoints, FailoverPort, FrameKind, HostFrame, LostHellos, MacAddr, Outage, PodAddress, SliceTargets,
+};
 use ironlb_testkit::site::endpoint;
 
 use super::*;
@@ -19,7 +21,7 @@ const TICK: Duration = Duration::from_millis(50);
 const HTTP: Port = Port { transport: Transport::Tcp, number: 80 };
 
 /// Membership has found the node dead after its first hello.
-const DEAD: LostHellos = LostHellos { last_hello: 1, is_dead: true };
+const DEAD: LostHellos = LostHellos { last_hello: 1, mac: Some(MacAddr([2; 6])), is_dead: true };
 
 fn pod(node: u32, port: u16) -> SocketAddr {
     (std::net::Ipv4Addr::from(0xac14_0002 + (node << 8)), port).into()
@@ -40,8 +42,8 @@ fn machine(draining: ConnectionDraining) -> RulesMachine {
     RulesMachine::new(RuleSettings { numbers: RoutingNumbers::DEFAULT, draining, pod_failover: true })
 }
 
-fn answer_of(address: IpAddr) -> Frame {
-    Frame { interface: "eth0".into(), sender: Some((address, MacAddr([2; 6]))) }
+fn frame_from(address: IpAddr, kind: FrameKind) -> Frame {
+    Frame { interface: "eth0".into(), sender: Some(HostFrame { address, mac: MacAddr([2; 6]), kind }) }
 }
 
 /// The machine of node 0, with its kernel and its LAN.
@@ -70,6 +72,7 @@ struct Failure {
     answering: BTreeSet<IpAddr>,
     hellos_arrive: bool,
     probes: Vec<(Timestamp, IpAddr)>,
+    probed_by_unicast: BTreeSet<IpAddr>,
     pings: Vec<(Timestamp, IpAddr)>,
 }
 
@@ -97,6 +100,7 @@ impl Failure {
             answering: BTreeSet::new(),
             hellos_arrive: true,
             probes: Vec::new(),
+            probed_by_unicast: BTreeSet::new(),
             pings: Vec::new(),
         };
         this.put_slices("default", "s0", vec![web(0..3)]);
@@ -163,10 +167,11 @@ impl Failure {
             Output::Read(Sockets::Frames) => return Some(Input::Frames(take(&mut self.frames))),
             Output::Read(Sockets::Pings) => return Some(Input::PingReplies(take(&mut self.ping_replies))),
             Output::Read(Sockets::PathProbes) | Output::PathProbe(_) => panic!("no move was requested"),
-            Output::Probe { address, .. } => {
+            Output::Probe { address, to, .. } => {
                 self.probes.push((self.now, address));
+                self.probed_by_unicast.extend(to.is_unicast().then_some(address));
                 if self.answering.contains(&address) && !self.loses_answers {
-                    self.frames.push(answer_of(address));
+                    self.frames.push(frame_from(address, FrameKind::Reply));
                 }
             }
             Output::Ping(to) => {
@@ -299,7 +304,7 @@ fn after_a_long_outage_new_connections_wait_for_the_pods_of_the_node() {
         let mut failure = Failure::new(3);
         failure.after(outage_millis);
 
-        failure.input(Input::Frames(vec![answer_of(node_address(2))]));
+        failure.input(Input::Frames(vec![frame_from(node_address(2), FrameKind::Request)]));
         failure.answering.insert(node_address(2));
         change(&mut failure);
 
@@ -478,7 +483,7 @@ fn a_pod_is_observed_for_ten_seconds_before_its_connections_end() {
 fn only_unbroken_silence_counts() {
     let mut failure = Failure::new(3);
     assert_eq!(failure.after(8000), Some(Short));
-    failure.lose(2, "eth0", LostHellos { last_hello: 2, is_dead: true });
+    failure.lose(2, "eth0", LostHellos { last_hello: 2, ..DEAD });
     assert_eq!(failure.after(8000), Some(Short), "one hello has arrived");
 
     failure.now = failure.now + Duration::from_mins(1);
@@ -493,7 +498,7 @@ fn only_unbroken_silence_counts() {
 fn a_node_whose_kernel_answers_keeps_its_connections_until_it_stops() {
     for (name, interface) in [("its speaker has exited", "eth0"), ("a second link is lost", "eth1")] {
         let mut failure = Failure::new(3);
-        failure.lose(2, interface, LostHellos { last_hello: 1, is_dead: interface == "eth1" });
+        failure.lose(2, interface, LostHellos { is_dead: interface == "eth1", ..DEAD });
         failure.answering.insert(node_address(2));
         assert_eq!(failure.after(0), None, "{name}");
         assert_eq!(failure.after(60_000), None, "{name}");

@@ -77,7 +77,7 @@ fn a_round_of_probes_follows_the_load_that_a_waiting_answer_causes() {
     failure.after(3000);
     assert_eq!(failure.loaded.hops.as_ref().unwrap()[0].1.next, Some(node_address(2)));
 
-    failure.frames.push(answer_of(node_address(1)));
+    failure.frames.push(frame_from(node_address(1), FrameKind::Request));
     failure.load_takes = Duration::from_secs(2);
     failure.probes.clear();
     failure.tick();

@@ -55,7 +55,7 @@ struct Run {
     pods: BTreeMap<u32, bool>,
     /// When each node last died or booted.
     changed_at: BTreeMap<u32, Timestamp>,
-    /// The nodes that have answered a probe since their last boot.
+    /// The nodes that have answered a unicast probe since their last boot.
     answered: BTreeSet<u32>,
     last_contact: Option<Timestamp>,
     proxy_changed_at: Timestamp,
@@ -93,7 +93,7 @@ impl Run {
     fn stop_hellos(&mut self, node: u32, is_dead: bool) {
         if !self.failure.lost.contains_key(&node_name(node)) {
             self.hellos += 1;
-            self.failure.lose(node, "eth0", LostHellos { last_hello: self.hellos, is_dead });
+            self.failure.lose(node, "eth0", LostHellos { last_hello: self.hellos, is_dead, ..DEAD });
         }
     }
 
@@ -170,7 +170,7 @@ impl Run {
             } else {
                 self.failure.tick();
             }
-            for (_, probed) in take(&mut self.failure.probes) {
+            for probed in take(&mut self.failure.probed_by_unicast) {
                 if self.failure.answering.contains(&probed) {
                     self.answered.extend(NODES.filter(|node| node_address(*node) == probed));
                 }

@@ -224,7 +224,7 @@ impl Cluster {
         let answer = |cluster: &mut Self, mac| {
             let frame = HostFrame { address: probed, mac, kind: reply };
             match kind {
-                Kind::RulesArp => cluster.receive_for_rules(pid, lan, Some((frame.address, frame.mac))),
+                Kind::RulesArp => cluster.receive_for_rules(pid, lan, Some(frame)),
                 _ => cluster.receive(pid, lan, Message::Host(lan, frame)),
             }
         };

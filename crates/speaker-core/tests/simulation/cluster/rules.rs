@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    FailoverPort, Hop, IpFamily, MacAddr, PathProbe, Probe, ProbeKind, ProbeTag, RoutingNumbers, Rules, Timestamp,
+    FailoverPort, Hop, HostFrame, IpFamily, PathProbe, Probe, ProbeKind, ProbeTag, RoutingNumbers, Rules, Timestamp,
 };
 use ironlb_nftables_rules::{
     Accepted, ConnectionDraining, Facts, Frame, Input, Output, ProxyMode, ProxySettings, RuleSettings, RulesMachine,
@@ -202,7 +202,7 @@ impl Cluster {
     }
 
     /// `sender` is `None` for a hello.
-    pub(super) fn receive_for_rules(&mut self, pid: Pid, lan: Lan, sender: Option<(IpAddr, MacAddr)>) {
+    pub(super) fn receive_for_rules(&mut self, pid: Pid, lan: Lan, sender: Option<HostFrame>) {
         let Process { node, rules, .. } = &self.processes[pid];
         if rules.listens[lan] && !self.is_paused(*node) && !self.rules_random.of_thousand(self.lan(lan).loss) {
             self.processes[pid].rules.frames.push(Frame { interface: interface_name(lan), sender });
