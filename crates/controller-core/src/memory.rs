@@ -10,6 +10,7 @@ mod rewrites;
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_ipam::{
@@ -63,6 +64,8 @@ pub struct Memory {
     status_not_before: BTreeMap<ObjectRef, Timestamp>,
     /// The Services that no report still explains, each with the end of its wait for the next report.
     pub(crate) awaited_reports: BTreeMap<ServiceId, Timestamp>,
+    /// The vips with several owners in one subnet, each with the time from which its Services show that.
+    pub(crate) several_owners: BTreeMap<IpAddr, Timestamp>,
     /// Events to send.
     events: Vec<Event>,
     restores: RestoreWaits,
@@ -91,6 +94,7 @@ impl Memory {
             rewrites: Rewrites::default(),
             status_not_before: BTreeMap::new(),
             awaited_reports: BTreeMap::new(),
+            several_owners: BTreeMap::new(),
             events: Vec::new(),
             restores: RestoreWaits::default(),
             deleted: DeletedServices::default(),

@@ -32,6 +32,9 @@ const BGP_STATUS_INTERVAL: Duration = Duration::from_secs(3);
 /// node that reports a common cause, needs about 2 s. Chosen: enough to repeat a report that has timed out.
 const NEXT_REPORT_WITHIN: Duration = Duration::from_secs(15);
 
+/// A Service shows several owners in one subnet after this time. Chosen: the report of a dead owner expires after 40 s.
+const SEVERAL_OWNERS_SHOWN_AFTER: Duration = Duration::from_mins(1);
+
 /// One round patches at most this many Services. Chosen: an API server with two cores needs about a second for them.
 /// A larger round would delay new Services, and its last patches could be obsolete when they are sent.
 const SERVICES_AT_ONCE: usize = 256;
@@ -114,7 +117,8 @@ struct DueWrites<'a> {
 impl DueWrites<'_> {
     /// Adds the most urgent patches of Services. If more are due, the next round is due at once.
     fn add_service_writes(&mut self, plan: &Plan) {
-        let announcers = Announcers::new(self.snapshot);
+        let mut announcers = Announcers::new(self.snapshot);
+        self.track_several_owners(&mut announcers);
         let restrictions = RouteRestrictions::new(self.snapshot);
         let mut due: BTreeMap<Urgency<'_>, DueService<'_>> = BTreeMap::new();
         let awaited = std::mem::take(&mut self.memory.awaited_reports);
@@ -146,6 +150,21 @@ impl DueWrites<'_> {
         if has_more {
             self.wake_at(Some(self.now));
         }
+    }
+
+    fn track_several_owners(&mut self, announcers: &mut Announcers<'_>) {
+        let before = std::mem::take(&mut self.memory.several_owners);
+        let mut shown = BTreeSet::new();
+        for vip in announcers.vips_with_several_owners() {
+            let shown_from = before.get(&vip).copied().unwrap_or(self.now + SEVERAL_OWNERS_SHOWN_AFTER);
+            self.memory.several_owners.insert(vip, shown_from);
+            if self.now < shown_from {
+                self.wake_at(Some(shown_from));
+            } else {
+                shown.insert(vip);
+            }
+        }
+        announcers.show_several_owners(shown);
     }
 
     /// `None` if the Service needs no write, or if the write must wait. The end of a wait starts a new round.

@@ -74,6 +74,8 @@ pub struct Announcers<'a> {
     omits_advertised: bool,
     /// The vips that an expired report of a Ready node lists, with this node.
     expired: BTreeMap<IpAddr, &'a NodeName>,
+    /// See [`Announcers::show_several_owners`].
+    shown_with_several_owners: BTreeSet<IpAddr>,
     pub(crate) causes: Causes<'a>,
 }
 
@@ -120,6 +122,7 @@ impl<'a> Announcers<'a> {
             may_omit_new_vips: false,
             omits_advertised: false,
             expired: BTreeMap::new(),
+            shown_with_several_owners: BTreeSet::new(),
             causes: Causes::new(snapshot),
         };
 
@@ -165,6 +168,28 @@ impl<'a> Announcers<'a> {
         if omits_owned && report.owned.len() < SpeakerReport::MAX_OWNED {
             self.may_omit_new_vips = true;
         }
+    }
+
+    /// The vips for which current reports show several owners in one subnet.
+    pub fn vips_with_several_owners(&self) -> impl Iterator<Item = IpAddr> {
+        let by_vip = self.answering.chunk_by(|one, other| one.0 == other.0);
+        by_vip.filter(|owners| self.share_a_subnet(owners)).filter_map(|owners| Some(owners.first()?.0))
+    }
+
+    /// Reports these of [`Announcers::vips_with_several_owners`] as a problem.
+    ///
+    /// Reports are not written at the same time, so only the controller, which measures how long the state lasts, can begin
+    /// to report it. Other callers report it while the Service does.
+    pub fn show_several_owners(&mut self, vips: BTreeSet<IpAddr>) {
+        self.shown_with_several_owners = vips;
+    }
+
+    fn share_a_subnet(&self, owners: &[Answering<'a>]) -> bool {
+        let mut seen = BTreeSet::new();
+        owners.len() > 1
+            && owners
+                .iter()
+                .any(|(_, node, nic)| self.causes.subnets_of(node, nic).into_iter().any(|subnet| !seen.insert(subnet)))
     }
 
     /// The condition of a Service with these vips. `None` if it has no vip.
@@ -353,6 +378,16 @@ impl<'a> Announcers<'a> {
         if let Some(Withholding { node, why: problem, .. }) = self.failed_probe(address, &reached) {
             let message = format!("{answers}, but node {node} reports: {}", problem.message);
             return Some(VipFinding { status: ConditionStatus::False, reason: &problem.reason, message });
+        }
+
+        if self.share_a_subnet(answering)
+            && (self.shown_with_several_owners.contains(&address) || self.causes.shows_multiple_responders(address))
+        {
+            let message = format!(
+                "several nodes in one subnet own the address, so clients may stay on a node that fails; their speakers \
+                 probably do not hear each other, as with port isolation ({answers})"
+            );
+            return Some(found(ConditionStatus::False, Reason::MultipleResponders, message));
         }
 
         // An owner that has lost its route for `can_reach` answers until another node takes over.

@@ -47,6 +47,8 @@ pub(crate) struct Causes<'a> {
     on_node: BTreeSet<IpAddr>,
     /// The addresses of the Services that show `External`.
     external: OnceCell<BTreeSet<IpAddr>>,
+    /// The addresses of the Services that show `MultipleResponders`.
+    multiple_responders: OnceCell<BTreeSet<IpAddr>>,
     /// The routes of the Services that have an address in no Eip.
     recorded_routes: OnceCell<BTreeMap<IpAddr, RouteSettings>>,
 }
@@ -61,6 +63,7 @@ impl<'a> Causes<'a> {
             eips,
             on_node,
             external: OnceCell::new(),
+            multiple_responders: OnceCell::new(),
             recorded_routes: OnceCell::new(),
             subnets: OnceCell::new(),
             incomplete: OnceCell::new(),
@@ -92,6 +95,21 @@ impl<'a> Causes<'a> {
         }
         let services = self.snapshot.services.values().filter(|service| service.shows_external());
         self.external.get_or_init(|| services.flat_map(|service| service.addresses()).collect()).contains(&vip.address)
+    }
+
+    /// True if a Service with this vip shows `MultipleResponders`.
+    pub(crate) fn shows_multiple_responders(&self, vip: IpAddr) -> bool {
+        let services = self.snapshot.services.values().filter(|service| {
+            service.condition(ANNOUNCED).is_some_and(|shown| shown.reason == Reason::MultipleResponders)
+        });
+        self.multiple_responders
+            .get_or_init(|| services.flat_map(|service| service.addresses()).collect())
+            .contains(&vip)
+    }
+
+    /// The subnets of an interface of this node.
+    pub(crate) fn subnets_of(&self, node: &NodeName, interface: &InterfaceName) -> BTreeSet<Prefix> {
+        self.snapshot.speakers.get(node).into_iter().flat_map(|report| subnets(report.prefixes_of(interface))).collect()
     }
 
     /// True if no node has announced the vip yet, and the condition of the Service gives a conflict as the reason.

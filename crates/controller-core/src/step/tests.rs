@@ -9,6 +9,7 @@ mod node_addresses;
 mod restore;
 mod settings;
 mod several_addresses;
+mod several_owners;
 mod undone;
 mod withheld;
 
