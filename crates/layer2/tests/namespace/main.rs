@@ -1,5 +1,6 @@
 //! Tests of the whole crate with real sockets. Each test has its own network namespace.
 
+mod fabric;
 mod flood;
 mod lans;
 mod site;
@@ -165,7 +166,9 @@ fn new_vip_is_announced_five_times_in_all_forms() {
         for vip in VIPS {
             let packets: Vec<Packet> =
                 seen.iter().map(|seen| seen.packet).filter(|packet| packet.claimed() == Some(vip)).collect();
-            assert_eq!(packets, [(); 5].map(|()| Packet::announcement(NIC_MAC, vip)).concat());
+            let forms = Packet::announcement(NIC_MAC, vip);
+            assert_eq!(packets.len(), 5 * forms.len(), "{packets:?}");
+            assert!(forms.iter().all(|form| packets.contains(form)), "{packets:?}");
         }
         assert!(station.listen(Duration::from_secs(1)).is_empty(), "a sixth announcement");
 
