@@ -23,7 +23,7 @@ use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output, Speaker
 
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;
-pub(crate) use self::frames::{CLUSTER, FRONT, Lan, gateway, lan_of, routed_target};
+pub(crate) use self::frames::{CLUSTER, FRONT, Lan, OUTSIDER, gateway, lan_of, routed_target};
 pub(crate) use self::kubernetes::pod_on;
 pub(crate) use self::router::RESTART_TIME;
 use self::router::Routes;
@@ -472,7 +472,7 @@ impl Cluster {
         running.filter_map(|process| Some((process.node, process.decision.as_deref()?)))
     }
 
-    /// The vips for which a speaker has found no answer, or several.
+    /// The vips for which a speaker reports a failed answer check.
     pub(crate) fn answered_wrongly(&self) -> BTreeSet<IpAddr> {
         let withheld = self.decisions().flat_map(|(_, decision)| &decision.report.shared.withheld);
         withheld.filter(|withheld| withheld.is_failed_probe()).map(|withheld| withheld.vip).collect()

@@ -35,12 +35,12 @@ fn with_three_or_more(seed: u64, bug: Bug) -> Cluster {
     cluster
 }
 
-fn owns_any(cluster: &Cluster, node: u32) -> bool {
+pub(crate) fn owns_any(cluster: &Cluster, node: u32) -> bool {
     cluster.owners().values().any(|owners| owners.contains(&site::node_name(node)))
 }
 
 /// The nodes that blame their own link.
-fn self_blamed(cluster: &Cluster) -> BTreeSet<u32> {
+pub(crate) fn self_blamed(cluster: &Cluster) -> BTreeSet<u32> {
     cluster.announcing().into_iter().filter(|node| !cluster.decision(*node).report.lossy_links.is_empty()).collect()
 }
 

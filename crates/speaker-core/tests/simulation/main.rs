@@ -25,6 +25,7 @@ mod recorded_faults;
 mod refresh;
 mod shared;
 mod speakers;
+mod switches;
 mod takeover;
 mod traffic;
 mod watcher;

@@ -18,10 +18,10 @@ pub(crate) const RETURNED: u64 = 60_000;
 const FOUND_BY_PINGS: u64 = 600;
 
 /// 500 ms until the next probe, as long for each of four answers, and 50 ms for late processes.
-const SKIPPED_BY_RING: u64 = 2550;
+pub(crate) const SKIPPED_BY_RING: u64 = 2550;
 
 /// Three to five nodes, each with a pod.
-fn clusters(start: fn(u32, u64) -> Cluster) -> impl Iterator<Item = Cluster> {
+pub(crate) fn clusters(start: fn(u32, u64) -> Cluster) -> impl Iterator<Item = Cluster> {
     (0..6).map(move |seed| {
         let mut cluster = start(3 + seed % 3, seed.into());
         let all = Vec::from_iter(cluster.all());
@@ -36,19 +36,19 @@ fn clusters(start: fn(u32, u64) -> Cluster) -> impl Iterator<Item = Cluster> {
 }
 
 /// True if new connections on `node` get the pods of all nodes but `dead`.
-fn avoids(cluster: &Cluster, node: u32, dead: u32) -> bool {
+pub(crate) fn avoids(cluster: &Cluster, node: u32, dead: u32) -> bool {
     let others = Vec::from_iter(cluster.all().filter(|other| *other != dead).map(pod_on));
     cluster.failover_ports(node).any(|port| port.living == others)
 }
 
 /// True if any node ends open connections.
-fn resets(cluster: &Cluster) -> bool {
+pub(crate) fn resets(cluster: &Cluster) -> bool {
     let ports = cluster.all().flat_map(|node| cluster.failover_ports(node));
     ports.flat_map(|port| &port.dead).any(|(_, outage)| *outage == Outage::Long)
 }
 
 /// The milliseconds until the condition holds. `None` if that takes longer than `limit`.
-fn time_until(cluster: &mut Cluster, limit: u64, holds: impl Fn(&Cluster) -> bool) -> Option<u64> {
+pub(crate) fn time_until(cluster: &mut Cluster, limit: u64, holds: impl Fn(&Cluster) -> bool) -> Option<u64> {
     (5..=limit).step_by(5).find(|_| {
         cluster.run(5);
         holds(cluster)

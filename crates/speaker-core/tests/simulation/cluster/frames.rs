@@ -230,7 +230,10 @@ impl Cluster {
         };
         if probe.to == MacAddr::BROADCAST {
             if let Some(mac) = self.entry_of_switch(lan, probed, node).filter(|_| self.connects(lan, from, GATEWAY)) {
-                return answer(self, mac);
+                // Membership and the rules each receive the answers to the probes of the other.
+                let frame = HostFrame { address: probed, mac, kind: reply };
+                self.receive_for_rules(pid, lan, Some(frame));
+                return self.receive(pid, lan, Message::Host(lan, frame));
             }
             if let Some(source) = source.filter(|_| self.lan(lan).delivers_requests) {
                 self.deliver_request(lan, request(source, self.mac(from, lan)), &reached);
