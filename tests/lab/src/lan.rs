@@ -17,20 +17,24 @@ use crate::spec::{Address, Families, RouterClient};
 /// Creates the switch and connects the hosts.
 pub(crate) fn build(hosts: &[Address]) -> Result<()> {
     run("ip", &["netns", "add", SWITCH], "")?;
-    // Frames between ports must not pass the packet filter of this namespace.
-    set_kernel(
-        SWITCH,
-        &[
-            ("bridge/bridge-nf-call-iptables", "0"),
-            ("bridge/bridge-nf-call-ip6tables", "0"),
-            ("bridge/bridge-nf-call-arptables", "0"),
-        ],
-    )?;
+    bypass_packet_filter(SWITCH)?;
     for bridge in ["br0", "br1"] {
         let lines = format!("link add {bridge} type bridge forward_delay 0 mcast_snooping 0\nlink set {bridge} up\n");
         run("ip", &["-n", SWITCH, "-batch", "-"], &lines)?;
     }
     hosts.iter().try_for_each(|host| attach(host, hosts))
+}
+
+/// Frames between the ports of a switch must not pass the packet filter of its namespace.
+pub(crate) fn bypass_packet_filter(switch: &str) -> Result<()> {
+    set_kernel(
+        switch,
+        &[
+            ("bridge/bridge-nf-call-iptables", "0"),
+            ("bridge/bridge-nf-call-ip6tables", "0"),
+            ("bridge/bridge-nf-call-arptables", "0"),
+        ],
+    )
 }
 
 /// Creates the host's namespace, cable, addresses and routes. `all` are the hosts of the site.
@@ -170,7 +174,12 @@ pub(crate) fn remove() -> Result<()> {
 
 /// Plugs in or pulls out a host's cable.
 pub(crate) fn set_cable(host: &str, plugged: bool) -> Result<()> {
-    run("ip", &["-n", SWITCH, "link", "set", host, if plugged { "up" } else { "down" }], "")
+    set_cable_at(SWITCH, host, plugged)
+}
+
+/// [`set_cable`] for a host on another switch.
+pub(crate) fn set_cable_at(switch: &str, host: &str, plugged: bool) -> Result<()> {
+    run("ip", &["-n", switch, "link", "set", host, if plugged { "up" } else { "down" }], "")
 }
 
 /// Drops every frame between a host of `left` and a host of `right`, in both directions, until [`heal`].
@@ -201,11 +210,29 @@ add rule bridge partition forward {matching} counter drop
     Netns::named(SWITCH).run(|| run("nft", &["-f", "-"], &rules))?
 }
 
-/// Ends every [`partition`] and [`drop_frames`].
-pub(crate) fn heal() -> Result<()> {
+/// Drops every frame from and to a host until [`heal`], also those of the switch itself.
+pub(crate) fn isolate(switch: &Netns, host: &str) -> Result<()> {
+    let rules = format!(
+        "add table bridge partition
+add chain bridge partition prerouting {{ type filter hook prerouting priority 0; policy accept; }}
+add chain bridge partition postrouting {{ type filter hook postrouting priority 0; policy accept; }}
+add rule bridge partition prerouting iifname \"{host}\" counter drop
+add rule bridge partition postrouting oifname \"{host}\" counter drop
+"
+    );
+    switch.run(|| run("nft", &["-f", "-"], &rules))?
+}
+
+/// Ends every [`partition`], [`drop_frames`] and [`isolate`] on this switch.
+pub(crate) fn heal(switch: &Netns) -> Result<()> {
     // `add` first, so that `delete` works without a partition too.
     let rules = "add table bridge partition\ndelete table bridge partition\n";
-    Netns::named(SWITCH).run(|| run("nft", &["-f", "-"], rules))?
+    switch.run(|| run("nft", &["-f", "-"], rules))?
+}
+
+/// Runs each line as a command of `ip` in a host's namespace.
+pub(crate) fn ip(host: &str, lines: &str) -> Result<()> {
+    Netns::named(host).run(|| run("ip", &["-batch", "-"], lines))?
 }
 
 /// Writes settings below `/proc/sys/net` of a host's namespace. Skips settings that this kernel lacks.

@@ -1,6 +1,7 @@
 //! Brings a site up, and gives access to its parts.
 
 mod commands;
+mod evpn;
 mod faults;
 mod second_lan;
 
@@ -64,6 +65,10 @@ impl Site {
         let routers = hosts.map(|(address, router)| Router::new(&address, router.software)).collect();
         let site = Self { spec, binaries, control_plane, nodes, routers, client };
         let brought_up = async {
+            if site.spec.is_evpn {
+                site.build_fabric().await?;
+                step("EVPN fabric");
+            }
             tokio::try_join!(site.bring_up_control_plane(&step), site.bring_up_nodes(&step))?;
             site.nodes_ready().await?;
             step("all nodes Ready");
@@ -271,6 +276,9 @@ impl Site {
     /// Takes the site down. The sandbox is then as empty as before.
     pub async fn down(self) -> Result<()> {
         try_join_all(self.routers.iter().map(Router::stop)).await?;
+        if self.spec.is_evpn {
+            self.leave_fabric()?;
+        }
         for node in &self.nodes {
             node.remove().await?;
         }

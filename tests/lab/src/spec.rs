@@ -22,6 +22,8 @@ pub struct SiteSpec {
     pub clients: u8,
     /// Routers `r1`, `r2`, ... on the same LAN; at most 9.
     pub routers: Vec<RouterSpec>,
+    /// True if the routers are the leaves of an EVPN fabric. [`SiteSpec::evpn`] sets it.
+    pub is_evpn: bool,
     /// How kube-proxy programs the kernel.
     pub proxy_mode: ProxyMode,
     pub families: Families,
@@ -93,6 +95,7 @@ impl SiteSpec {
             nodes,
             clients: 1,
             routers: Vec::new(),
+            is_evpn: false,
             proxy_mode: ProxyMode::Nftables,
             families: Families::Ipv4First,
             images: images_from_environment(),
@@ -118,6 +121,15 @@ impl SiteSpec {
     pub fn router_with_client(mut self, software: Software) -> Self {
         self.routers.push(RouterSpec { software, client: true });
         self
+    }
+
+    /// Makes the LAN an EVPN fabric, whose leaves replace the routers. Each node has its own leaf. The last leaf has the
+    /// other hosts, and a client behind it. The only faults of such a LAN are [`Site::cable`](crate::Site::cable) and
+    /// [`Site::isolate`](crate::Site::isolate), and a node cannot lose its power.
+    #[must_use]
+    pub fn evpn(self) -> Self {
+        let routers = vec![RouterSpec { software: Software::Frr, client: false }; self.nodes.into()];
+        Self { routers, is_evpn: true, ..self }.router_with_client(Software::Frr)
     }
 
     #[must_use]

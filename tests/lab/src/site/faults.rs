@@ -6,6 +6,7 @@ use anyhow::Result;
 
 use super::Site;
 use crate::lan;
+use crate::netns::{Netns, SWITCH};
 
 impl Site {
     /// Drops every frame between a host of `left` and a host of `right` until [`Site::heal`]. Other hosts reach all
@@ -41,14 +42,21 @@ impl Site {
         lan::drop_frames(&format!("iifname \"{host}\""))
     }
 
+    /// The switch drops all frames from and to this host until [`Site::heal`]. The port keeps its carrier, as that of a
+    /// machine that hangs.
+    pub fn isolate(&self, host: &str) -> Result<()> {
+        lan::isolate(&self.switch_of(host), host)
+    }
+
     /// Ends all faults above.
     pub fn heal(&self) -> Result<()> {
-        lan::heal()
+        self.leaves().iter().try_for_each(|leaf| lan::heal(&leaf.netns()))?;
+        lan::heal(&Netns::named(SWITCH))
     }
 
     /// Plugs in or pulls out the cable of a host. The host sees its carrier change.
     pub fn cable(&self, host: &str, plugged: bool) -> Result<()> {
-        lan::set_cable(host, plugged)
+        lan::set_cable_at(self.switch_of(host).name(), host, plugged)
     }
 
     /// Drains a node: cordons it and evicts its pods, except those of DaemonSets.
