@@ -247,6 +247,13 @@ soak: prerequisites prerequisites-rest lab-bin monitoring-bin lab-images ## repe
 chaos: prerequisites prerequisites-rest lab-bin lab-images ## random faults on a site with clients; MINUTES=10, SEED=number repeats a run
 	@$(PART) 'random faults' scripts/with-lab.sh $(BUILT)/chaos
 
+.PHONY: test-evpn
+test-evpn: prerequisites lab-bin lab-images ## Layer 2 behind an EVPN fabric with FRR; ONLY=text selects scenarios, PLAIN=1 compares with a plain bridge
+	@scripts/prerequisites.sh evpn
+	@for text in $(or $(ONLY),''); do \
+	    $(PART) "scenarios behind an EVPN fabric$${text:+: $$text}" scripts/with-lab.sh $(BUILT)/evpn $$text; \
+	done
+
 # The guest is slow, so it needs the release build.
 .PHONY: test-kernel
 test-kernel: platform-site lab-bin lab-images prerequisites-image ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there

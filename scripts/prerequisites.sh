@@ -17,6 +17,7 @@
 #   publish  the clients of registries and of GitHub
 #   kernel QEMU, and Debian's kernel for its guest
 #   arm64  the same for a guest with arm64, and the programs of that guest
+#   evpn   radvd, for `make test-evpn`
 #   compare  the program that draws the picture of `make compare`
 #
 # The script never removes a package. If a new package would replace an installed one, the script reports this.
@@ -68,7 +69,7 @@ arm64_needs=("${guest_needs[@]}" qemu-system-aarch64=qemu-system-arm)
 # The packages inside the guest with arm64.
 arm64_programs=(base-files bash coreutils curl dash grep iproute2 kmod nftables procps systemd util-linux)
 # The lab starts these programs itself, so the services of their packages need not run on this machine.
-services=(containerd frr bird gobgpd openbgpd prometheus)
+services=(containerd frr bird gobgpd openbgpd prometheus radvd)
 # Those of them that did not exist before this script ran.
 ours=()
 policy=/usr/sbin/policy-rc.d
@@ -326,6 +327,9 @@ arm64)
     debian_packages "${arm64_needs[@]}"
     guest_kernel arm64
     arm64_root
+    ;;
+evpn)
+    debian_packages radvd=radvd
     ;;
 compare)
     debian_packages gnuplot=gnuplot-nox

@@ -2,8 +2,8 @@
 //!
 //! This crate starts sites, installs ironlb with Helm from its own chart and image, and runs the [`scenarios`]: one
 //! file for each. `make test-all` runs them. `make demo` shows the main steps to a reader. `make chaos` injects random
-//! faults. `make test-kernel` and `make test-arm64` test a node with Debian's kernel. `make compare` measures ironlb
-//! and MetalLB.
+//! faults. `make test-kernel` and `make test-arm64` test a node with Debian's kernel. `make test-evpn` tests Layer 2
+//! behind an EVPN fabric. `make compare` measures ironlb and MetalLB.
 //!
 //! Kubernetes, the network, kube-proxy, the kubelet and the clients' connections are real. Nothing is replaced by a
 //! mock.

@@ -139,7 +139,7 @@ impl<'a> Clients<'a> {
 }
 
 /// Creates the missing pods `web-NODE`. They serve for as long as the grace period of their deletion allows.
-pub(crate) async fn pod_on_every_node(ns: &TestNamespace<'_>) -> Result<()> {
+pub async fn pod_on_every_node(ns: &TestNamespace<'_>) -> Result<()> {
     let nodes = ns.cluster().site.nodes();
     let container = json!({
         "name": "web", "image": manifests::BACKEND_IMAGE, "args": ["serve", "--grace=3600"],
@@ -167,7 +167,7 @@ async fn drop_pings(ns: &TestNamespace<'_>, node: &str, is_on: bool) -> Result<(
 }
 
 /// Creates a dual-stack Service, and returns its addresses. `more` is another line of its spec.
-async fn service(ns: &TestNamespace<'_>, name: &str, eip: &str, more: &str) -> Result<[IpAddr; 2]> {
+pub async fn service(ns: &TestNamespace<'_>, name: &str, eip: &str, more: &str) -> Result<[IpAddr; 2]> {
     ns.apply(&manifests::service(name, &ns.prefixed(eip), &format!("ipFamilyPolicy: RequireDualStack\n  {more}")))
         .await?;
     two_addresses(ns, name).await
@@ -182,11 +182,7 @@ async fn two_addresses(ns: &TestNamespace<'_>, name: &str) -> Result<[IpAddr; 2]
 }
 
 /// Waits until `status.forwarding` of a node's Speaker is as `wanted`.
-pub(crate) async fn reports(
-    ns: &TestNamespace<'_>,
-    node: &str,
-    wanted: impl Fn(&SpeakerForwarding) -> bool,
-) -> Result<()> {
+pub async fn reports(ns: &TestNamespace<'_>, node: &str, wanted: impl Fn(&SpeakerForwarding) -> bool) -> Result<()> {
     wait_for(PATIENCE, &format!("status.forwarding of {node}"), || async {
         let status = owner::speakers(ns.cluster()).await?.remove(node).and_then(|status| status.forwarding);
         ensure!(status.as_ref().is_some_and(&wanted), "it is {status:?}");
@@ -224,7 +220,7 @@ async fn ping(host: &Netns, address: IpAddr) -> Result<String> {
     host.exec(&["sh", "-c", &format!("ping -n -c 1 -W 1 {address} || true")]).await
 }
 
-pub(crate) async fn connecting_gives(host: &Netns, target: SocketAddr, wanted: Result<(), ErrorKind>) -> Result<()> {
+pub async fn connecting_gives(host: &Netns, target: SocketAddr, wanted: Result<(), ErrorKind>) -> Result<()> {
     wait_for(PATIENCE, &format!("{wanted:?} from {target} for {}", host.name()), || async {
         let outcome =
             host.run(|| TcpStream::connect_timeout(&target, ONE_SYN))?.map(drop).map_err(|error| error.kind());

@@ -194,7 +194,8 @@ async fn move_to(ns: &TestNamespace<'_>, vips: &[IpAddr], node: &str) -> Result<
     owned_by(ns, vips, &[node]).await
 }
 
-pub(super) async fn drain_all_except(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
+/// Gives all other nodes the drain annotation, and removes it from these nodes.
+pub async fn drain_all_except(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
     for (operator, change) in [("in", "-"), ("notin", "=true")] {
         let selector = format!("--selector=kubernetes.io/hostname {operator} ({})", nodes.join(","));
         ns.kubectl(&["annotate", "--overwrite", "nodes", &selector, &format!("{}{change}", annotation::DRAIN)]).await?;
@@ -202,7 +203,8 @@ pub(super) async fn drain_all_except(ns: &TestNamespace<'_>, nodes: &[&str]) -> 
     Ok(())
 }
 
-pub(super) async fn restore_nodes(ns: &TestNamespace<'_>) -> Result<()> {
+/// Ends each drain, cordon and exclusion.
+pub async fn restore_nodes(ns: &TestNamespace<'_>) -> Result<()> {
     let metadata =
         json!({"annotations": {annotation::DRAIN: null}, "labels": {label::EXCLUDE_FROM_LOAD_BALANCERS: null}});
     let patch = json!({"metadata": metadata, "spec": {"unschedulable": null}}).to_string();

@@ -119,7 +119,8 @@ async fn serve(ns: &TestNamespace<'_>, name: &str, ranges: &str) -> Result<[IpAd
     Ok(vips)
 }
 
-pub(super) async fn connection_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<LongConnection> {
+/// Opens connections until one reaches this pod.
+pub async fn connection_to(pod: &str, client: &Netns, vip: IpAddr) -> Result<LongConnection> {
     wait_for(PATIENCE, &format!("a connection through {vip} to {pod}"), || async {
         let mut connection = LongConnection::open(client, (vip, 80).into())?;
         Ok(connection.get("/")?.contains(pod).then_some(connection))
@@ -153,7 +154,8 @@ pub(super) fn exchange(flow: &UdpSocket) -> Result<String> {
     Ok(String::from_utf8_lossy(&answer[..length]).into_owned())
 }
 
-async fn has_rules(ns: &TestNamespace<'_>) -> Result<bool> {
+/// True if n1 has a table for pod failover.
+pub async fn has_rules(ns: &TestNamespace<'_>) -> Result<bool> {
     Ok(ns.cluster().site.node(1).netns().exec(&["nft", "list", "tables"]).await?.contains("ironlb-pods"))
 }
 
