@@ -20,6 +20,11 @@ impl Random {
         n > 0 && self.between(1, 1000) <= n
     }
 
+    /// A generator of its own. However many numbers it gives, this one goes on in the same way.
+    pub(crate) fn fork(&mut self) -> Self {
+        Self(SplitMix64::new(self.0.next_u64()))
+    }
+
     /// Yes once in `n`.
     pub(crate) fn one_in(&mut self, n: u64) -> bool {
         self.0.next_u64().is_multiple_of(n)

@@ -2,7 +2,6 @@
 //! time. After the last repair, pod failover must end, and the router's ARP entries must become right.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,12 +28,64 @@ const QUIET: u64 = 180_000;
 /// The time between two checks, in milliseconds.
 const STEP: u64 = 250;
 
-/// The numbers in [`any_fault`] of a pod that moves, and of short pauses.
-const POD_MOVES: u64 = 18;
-const SHORT_PAUSES: u64 = 20;
+/// The kinds of faults that a history draws.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum FaultKind {
+    PowerCut,
+    /// Each node has its own repair, so the nodes boot at any distance.
+    PowerCutOfAll,
+    Cable,
+    ClusterCable,
+    SwitchPort,
+    OneWayCut,
+    LossyLink,
+    NodeWithoutApiServer,
+    ApiServerDown,
+    RouterDown,
+    StuckSpeaker,
+    ShortPauses,
+    Crash,
+    Upgrade,
+    Rollback,
+    SpeakerRemoved,
+    Drain,
+    Cordon,
+    ExcludeLabel,
+    PodMoves,
+    NewService,
+    LostProxyTable,
+}
 
-/// The last kind of fault: all nodes lose their power. Each has its own repair, so they boot at any distance.
-const POWER_CUT_OF_ALL: u64 = 24;
+impl FaultKind {
+    /// A kind that is listed twice is twice as likely.
+    const ALL: [Self; 25] = [
+        Self::PowerCut,
+        Self::PowerCutOfAll,
+        Self::Cable,
+        Self::ClusterCable,
+        Self::SwitchPort,
+        Self::OneWayCut,
+        Self::LossyLink,
+        Self::NodeWithoutApiServer,
+        Self::NodeWithoutApiServer,
+        Self::ApiServerDown,
+        Self::RouterDown,
+        Self::StuckSpeaker,
+        Self::ShortPauses,
+        Self::Crash,
+        Self::Upgrade,
+        Self::Rollback,
+        Self::SpeakerRemoved,
+        Self::SpeakerRemoved,
+        Self::Drain,
+        Self::Cordon,
+        Self::Cordon,
+        Self::ExcludeLabel,
+        Self::PodMoves,
+        Self::NewService,
+        Self::LostProxyTable,
+    ];
+}
 
 /// What a history has in addition to its random choices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,12 +159,12 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
     }
     for range in chosen.iter().flat_map(|n| eips[*n].span.ranges()) {
         for (vip, policy) in [(range.first(), TrafficPolicy::Cluster), (range.last(), TrafficPolicy::Local)] {
-            let pods = pods(&mut cluster);
+            let pods = pods(&cluster, &mut random);
             cluster.vips.push(vip);
             cluster.fault(Fault::Allocate(vip, policy, pods));
         }
         if random.one_in(2) {
-            let pod = random.one_of(&cluster.all().collect::<Vec<_>>());
+            let pod = any_node(&cluster, &mut random);
             cluster.fault(Fault::Share(random.one_of(&[range.first(), range.last()]), vec![pod]));
         }
     }
@@ -133,71 +184,68 @@ pub(crate) fn add_router(site: &mut FullSnapshot) {
     site.bgp_peers.insert("router".into(), Arc::new(BgpPeer { name: "router".into(), peering, ..BgpPeer::default() }));
 }
 
-fn any_node(cluster: &mut Cluster) -> u32 {
-    let all: Vec<u32> = cluster.all().collect();
-    cluster.random.one_of(&all)
+fn any_node(cluster: &Cluster, random: &mut Random) -> u32 {
+    random.one_of(&Vec::from_iter(cluster.all()))
 }
 
 /// The nodes of one or two pods.
-fn pods(cluster: &mut Cluster) -> Vec<u32> {
-    (0..cluster.random.between(1, 2)).map(|_| any_node(cluster)).collect()
+fn pods(cluster: &Cluster, random: &mut Random) -> Vec<u32> {
+    (0..random.between(1, 2)).map(|_| any_node(cluster, random)).collect()
 }
 
 /// A fault of this kind, and the step that ends it.
-fn any_fault(cluster: &mut Cluster, kind: u64) -> Option<(Fault, Option<Fault>)> {
-    let (node, other) = (any_node(cluster), any_node(cluster));
-    let lan = cluster.random.one_of(&[CLUSTER, FRONT]);
-    let vip: IpAddr = cluster.random.one_of(&cluster.vips);
-    let (sends, receives) = cluster.random.one_of(&[(false, false), (false, true), (true, false)]);
-    let policy = cluster.random.one_of(&[TrafficPolicy::Cluster, TrafficPolicy::Local]);
+fn any_fault(cluster: &Cluster, kind: FaultKind, mut random: Random) -> Option<(Fault, Option<Fault>)> {
+    use FaultKind::*;
+    let (node, other) = (any_node(cluster, &mut random), any_node(cluster, &mut random));
+    let lan = random.one_of(&[CLUSTER, FRONT]);
+    let vip = random.one_of(&cluster.vips);
+    let (sends, receives) = random.one_of(&[(false, false), (false, true), (true, false)]);
+    let policy = random.one_of(&[TrafficPolicy::Cluster, TrafficPolicy::Local]);
+    let pods = pods(cluster, &mut random);
     let running = cluster.running(node);
     let pair = |fault: &dyn Fn(bool) -> Fault, is_begin| Some((fault(is_begin), Some(fault(!is_begin))));
     let has_api_server = cluster.has_api_server;
     // Only a kubelet with the API server starts and deletes pods.
     let has_kubelet = cluster.reaches_api_server(node) && !running.is_empty();
     match kind {
-        0 => pair(&|on| Fault::Power(node, on), false),
-        1 => pair(&|is_in| Fault::Cable(node, lan, is_in), false),
-        2 => pair(&|is_in| Fault::Cable(node, CLUSTER, is_in), false),
-        3 => Some((
+        PowerCut => pair(&|on| Fault::Power(node, on), false),
+        Cable => pair(&|is_in| Fault::Cable(node, lan, is_in), false),
+        ClusterCable => pair(&|is_in| Fault::Cable(node, CLUSTER, is_in), false),
+        SwitchPort => Some((
             Fault::Port { node, lan, sends, receives },
             Some(Fault::Port { node, lan, sends: true, receives: true }),
         )),
-        4 if node != other => pair(&|passes| Fault::Path(lan, node, other, passes), false),
-        5 | 6 => pair(&|has_it| Fault::ApiServer(node, has_it), false),
-        7 => pair(&Fault::ControlPlane, false),
-        8 => pair(&Fault::Router, false),
-        9 => {
-            let stop = cluster.random.one_of(&[Fault::Stop as fn(u32, bool) -> Fault, Fault::Stall, Fault::Pause]);
+        OneWayCut if node != other => pair(&|passes| Fault::Path(lan, node, other, passes), false),
+        LossyLink => Some((Fault::Loss(node, lan, random.one_of(&[300, 500, 800])), Some(Fault::Loss(node, lan, 0)))),
+        NodeWithoutApiServer => pair(&|has_it| Fault::ApiServer(node, has_it), false),
+        ApiServerDown => pair(&Fault::ControlPlane, false),
+        RouterDown => pair(&Fault::Router, false),
+        StuckSpeaker => {
+            let stop = random.one_of(&[Fault::Stop as fn(u32, bool) -> Fault, Fault::Stall, Fault::Pause]);
             pair(&|is_stopped| stop(node, is_stopped), true)
         }
-        10 if !running.is_empty() => {
-            Some((Fault::Crash(cluster.random.one_of(&running), cluster.random.between(50, 10_000)), None))
-        }
-        11 if has_kubelet => Some((Fault::Start(node), None)),
-        12 if has_kubelet => {
-            let start =
-                cluster.random.one_of(&[Fault::Start(node), Fault::StartBroken(node), Fault::StartBroken(node)]);
+        ShortPauses => pair(&|is_starved| Fault::Starve(node, is_starved), true),
+        Crash if !running.is_empty() => Some((Fault::Crash(random.one_of(&running), random.between(50, 10_000)), None)),
+        Upgrade if has_kubelet => Some((Fault::Start(node), None)),
+        Rollback if has_kubelet => {
+            let start = random.one_of(&[Fault::Start(node), Fault::StartBroken(node), Fault::StartBroken(node)]);
             Some((start, Some(Fault::DeletePod(cluster.processes.len()))))
         }
-        13 | 14 if has_kubelet => Some((Fault::Terminate(node), Some(Fault::Start(node)))),
-        15 if has_api_server => pair(&|is_drained| Fault::Drain(node, is_drained), true),
-        16 | 17 if has_api_server => pair(&|is_cordoned| Fault::Cordon(node, is_cordoned), true),
-        POD_MOVES if has_api_server && later_service(cluster, vip).is_some() && cluster.random.one_in(2) => {
-            Some((Fault::Share(vip, pods(cluster)), None))
+        SpeakerRemoved if has_kubelet => Some((Fault::Terminate(node), Some(Fault::Start(node)))),
+        Drain if has_api_server => pair(&|is_drained| Fault::Drain(node, is_drained), true),
+        Cordon if has_api_server => pair(&|is_cordoned| Fault::Cordon(node, is_cordoned), true),
+        ExcludeLabel if has_api_server => pair(&|is_excluded| Fault::Exclude(node, is_excluded), true),
+        PodMoves if has_api_server && later_service(cluster, vip).is_some() && random.one_in(2) => {
+            Some((Fault::Share(vip, pods), None))
         }
-        POD_MOVES | 19 if has_api_server && cluster.random.one_in(2) => {
-            let new = pods(cluster);
+        PodMoves | NewService if has_api_server && random.one_in(2) => {
             // In a drain, the old pods terminate before the new ones are ready.
-            let ready = if cluster.random.one_in(4) { Vec::new() } else { new.clone() };
-            Some((Fault::ReplacePods(vip, ready), Some(Fault::MovePods(vip, new))))
+            let ready = if random.one_in(4) { Vec::new() } else { pods.clone() };
+            Some((Fault::ReplacePods(vip, ready), Some(Fault::MovePods(vip, pods))))
         }
-        POD_MOVES if has_api_server => Some((Fault::MovePods(vip, pods(cluster)), None)),
-        19 if has_api_server => Some((Fault::Allocate(vip, policy, pods(cluster)), None)),
-        SHORT_PAUSES => pair(&|is_starved| Fault::Starve(node, is_starved), true),
-        21 => Some((Fault::Loss(node, lan, cluster.random.one_of(&[300, 500, 800])), Some(Fault::Loss(node, lan, 0)))),
-        22 if has_api_server => pair(&|is_excluded| Fault::Exclude(node, is_excluded), true),
-        23 => pair(&|has_it| Fault::ProxyTable(node, has_it), false),
+        PodMoves if has_api_server => Some((Fault::MovePods(vip, pods), None)),
+        NewService if has_api_server => Some((Fault::Allocate(vip, policy, pods), None)),
+        LostProxyTable => pair(&|has_it| Fault::ProxyTable(node, has_it), false),
         _ => None,
     }
 }
@@ -370,35 +418,28 @@ impl Run {
         }
     }
 
-    /// The kinds of faults of one run. A run with few kinds combines these kinds more often.
-    fn draw_kinds(&mut self, layout: Layout) -> Vec<u64> {
-        let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
-        let mut kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, POWER_CUT_OF_ALL)).collect();
-        if layout != Layout::Any {
-            kinds.extend([POD_MOVES, POD_MOVES, SHORT_PAUSES]);
-        }
-        kinds
-    }
-
-    fn run(&mut self, layout: Layout) -> Verdict {
+    /// `random` is only for the faults, so a change of the product seldom changes the history of a seed.
+    fn run(&mut self, layout: Layout, mut random: Random) -> Verdict {
         self.wait(4000, true)?;
-        let kinds = self.draw_kinds(layout);
+        let kinds = draw_kinds(layout, &mut random);
         let mut left = FAULTS;
         while left > 0 || !self.repairs.is_empty() {
+            // The state of the cluster decides how many numbers a step needs.
+            let mut random = random.fork();
             // A rule that waits for an event, or counts from the last decision, fails only after a long time without
             // one.
-            if self.cluster.random.one_in(FAULTS as u64 * 2) {
+            if random.one_in(FAULTS as u64 * 2) {
                 self.wait(QUIET, true)?;
             }
-            let kind = self.cluster.random.one_of(&kinds);
+            let kind = random.one_of(&kinds);
             let open = self.repairs.len() as u64;
-            if left == 0 || self.cluster.random.between(1, 6) <= open {
-                let index = usize::try_from(self.cluster.random.between(1, open) - 1).unwrap();
+            if left == 0 || random.between(1, 6) <= open {
+                let index = usize::try_from(random.between(1, open) - 1).unwrap();
                 self.repair(index);
-            } else if kind == POWER_CUT_OF_ALL {
+            } else if kind == FaultKind::PowerCutOfAll {
                 left -= 1;
                 self.cut_power_of_all();
-            } else if let Some((fault, repair)) = any_fault(&mut self.cluster, kind)
+            } else if let Some((fault, repair)) = any_fault(&self.cluster, kind, random.fork())
                 && repair.as_ref().is_none_or(|repair| !self.repairs.contains(repair))
             {
                 left -= 1;
@@ -408,8 +449,8 @@ impl Run {
                 left -= 1;
                 continue;
             }
-            let longest = self.cluster.random.one_of(&[50, 1000, 1000, 5000, 5000, 15_000, 90_000]);
-            let (millis, is_patient) = (self.cluster.random.between(0, longest), !self.cluster.random.one_in(3));
+            let longest = random.one_of(&[50, 1000, 1000, 5000, 5000, 15_000, 90_000]);
+            let (millis, is_patient) = (random.between(0, longest), !random.one_in(3));
             self.wait(millis, is_patient)?;
         }
         let repaired_at = self.cluster.millis();
@@ -441,10 +482,20 @@ impl Run {
     }
 }
 
+/// The kinds of faults of one run. A run with few kinds combines these kinds more often.
+fn draw_kinds(layout: Layout, random: &mut Random) -> Vec<FaultKind> {
+    let count = random.one_of(&[3, 5, 10, 40]);
+    let mut kinds: Vec<FaultKind> = (0..count).map(|_| random.one_of(&FaultKind::ALL)).collect();
+    if layout != Layout::Any {
+        kinds.extend([FaultKind::PodMoves, FaultKind::PodMoves, FaultKind::ShortPauses]);
+    }
+    kinds
+}
+
 pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
     let mut run = Run::new(cluster(seed, bug));
     let layout = Layout::of(seed);
-    run.run(layout).map_err(|breach| {
+    run.run(layout, Random(SplitMix64::new(seed)).fork()).map_err(|breach| {
         let fronts: Vec<bool> = run.cluster.nodes.iter().map(|node| node.has_front).collect();
         let (log, open) = (run.cluster.log.join("\n"), &run.repairs);
         format!("{log}\nseed {seed}, {layout:?}, second LAN {fronts:?}, not yet {open:?}: {breach}")
