@@ -23,7 +23,7 @@ use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output, Speaker
 
 pub(crate) use self::faults::Fault;
 use self::frames::interface_name;
-pub(crate) use self::frames::{CLUSTER, FRONT, Lan, OUTSIDER, gateway, lan_of, routed_target};
+pub(crate) use self::frames::{CLUSTER, FRONT, Lan, OUTSIDER, gateway, in_ipv6, lan_of, routed_target};
 pub(crate) use self::kubernetes::pod_on;
 pub(crate) use self::router::RESTART_TIME;
 use self::router::Routes;
@@ -220,6 +220,10 @@ pub(crate) struct Cluster {
     pub(crate) has_front_subnet: bool,
     /// True if each node has a link-local IPv6 address on the second LAN.
     pub(crate) has_front_link_local: bool,
+    /// The families of the Services in Layer 2. With IPv6, each interface and each pod has both families.
+    pub(crate) families: &'static [IpFamily],
+    /// A vip is added when a speaker begins to answer for it, unless no frame of that speaker reaches the clients.
+    pub(crate) takeovers: BTreeSet<IpAddr>,
     /// True if the router learns only from the ARP request for its own address.
     pub(crate) ignores_gratuitous_arp: bool,
     /// For each vip: the node whose announcement the router has heard last. It never asks again.
@@ -314,6 +318,8 @@ impl Cluster {
             front: Network::default(),
             has_front_subnet: true,
             has_front_link_local: false,
+            families: &[IpFamily::V4],
+            takeovers: BTreeSet::new(),
             ignores_gratuitous_arp: false,
             arp_entries: BTreeMap::new(),
             schedule: 3,

@@ -22,6 +22,7 @@ mod proxy_table;
 mod random;
 mod random_faults;
 mod recorded_faults;
+mod recovery;
 mod refresh;
 mod shared;
 mod speakers;

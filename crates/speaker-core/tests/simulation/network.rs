@@ -86,6 +86,11 @@ impl Network {
         self.cut.iter().any(|(from, to)| *from == node || *to == node)
     }
 
+    /// Each sender and receiver between which frames do not pass.
+    pub(crate) fn cuts(&self) -> impl Iterator<Item = (u32, u32)> {
+        self.cut.iter().copied()
+    }
+
     /// Cuts or repairs one direction.
     pub(crate) fn cut(&mut self, from: u32, to: u32, is_cut: bool) {
         set(&mut self.cut, (from, to), is_cut);

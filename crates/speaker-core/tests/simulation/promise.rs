@@ -1,9 +1,10 @@
-//! The promise of `docs/high-availability.md`: what must hold in a cluster with faults, and how long it may be broken.
+//! The shorter times of `docs/design/combined-failures.md`: what must hold in a cluster with faults, and how long it may be
+//! broken. `recovery.rs` checks the promise to users, which is wider.
 
 use std::net::IpAddr;
 
 use ironlb_announce::FullSnapshot;
-use ironlb_model::{InterfaceChoice, IpFamily, Service, ServiceId, TrafficPolicy};
+use ironlb_model::{InterfaceChoice, IpFamily, Service, TrafficPolicy};
 
 use crate::cluster::{CLUSTER, Cluster, FRONT, Lan, lan_of};
 use crate::network::GATEWAY;
@@ -70,7 +71,7 @@ pub(crate) fn breaches(cluster: &Cluster, past: &Past) -> Vec<Breach> {
     let of_vip = |vip: &IpAddr| {
         let mut found = Vec::new();
         for eip in cluster.site.eips.values().filter(|eip| eip.spans(*vip)) {
-            found.extend(eip.in_bgp().then(|| routed(cluster, *vip)));
+            found.extend((eip.in_bgp() && vip.is_ipv4()).then(|| routed(cluster, *vip)));
             found.push(kept_route(cluster, *vip));
             found.push(shared(cluster, *vip, past));
             found.push(with_proxy_table(cluster, *vip));
@@ -85,13 +86,18 @@ pub(crate) fn breaches(cluster: &Cluster, past: &Past) -> Vec<Breach> {
     cluster.vips.iter().flat_map(of_vip).chain(of_nodes).collect()
 }
 
+/// The Services of the vip. Their names sort them by age.
+fn services(objects: &FullSnapshot, vip: IpAddr) -> impl Iterator<Item = &Service> {
+    objects.services.values().filter(move |service| service.addresses().any(|own| own == vip)).map(|service| &**service)
+}
+
 /// The oldest Service of the vip.
-fn service(objects: &FullSnapshot, vip: IpAddr) -> Option<&Service> {
-    objects.services.values().find(|service| service.addresses().any(|own| own == vip)).map(|service| &**service)
+pub(crate) fn service(objects: &FullSnapshot, vip: IpAddr) -> Option<&Service> {
+    services(objects, vip).next()
 }
 
 pub(crate) fn later_service(cluster: &Cluster, vip: IpAddr) -> Option<&Service> {
-    cluster.site.services.get(&ServiceId::new("default", &format!("{vip}-later"))).map(|service| &**service)
+    services(&cluster.site, vip).nth(1)
 }
 
 fn is_local(cluster: &Cluster, vip: IpAddr) -> bool {
@@ -109,7 +115,7 @@ fn backends(cluster: &Cluster, node: u32, vip: IpAddr) -> Vec<u32> {
 
 /// True if some connections through this node reach a pod. That the others go to a dead pod is a matter of Kubernetes.
 /// [`with_proxy_table`] checks whether the node has kube-proxy's table.
-fn serves(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
+pub(crate) fn serves(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     let runs_pod = |to: u32| {
         let view = &cluster.node(to).view;
         let endpoints = service(view, vip).and_then(|service| view.endpoints.get(&service.id));
@@ -141,7 +147,7 @@ fn has_speaker(cluster: &Cluster, node: u32) -> bool {
 
 /// True if the node has no fault. Without any API server, that needs the last objects, and a node that is not told to
 /// step back.
-fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
+pub(crate) fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
     let object = &cluster.site.nodes[&site::node_name(node)];
     let has_objects = cluster.reaches_api_server(node)
         || !cluster.has_api_server
@@ -223,11 +229,23 @@ fn with_proxy_table(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
 
     let owner =
         cluster.answering(lan, vip).find(|node| !has_routed_can_reach(cluster, vip) && is_replaceable(*node, &|_| lan));
-    let path = |node: u32| cluster.node(node).routes.paths.get(&vip);
-    let best = cluster.all().filter_map(path).min();
-    let mut next_hops = cluster.all().filter(|node| best.is_some() && path(*node) == best);
+    let mut next_hops = next_hops(cluster, vip).into_iter();
     let node = owner.or_else(|| next_hops.find(|node| is_replaceable(*node, &|node| cluster.lan_of_session(node))))?;
     Some((format!("n{node} gets traffic without kube-proxy's table"), TABLE_MISSED))
+}
+
+/// The nodes from which a client gets an answer. A starved node answers at the end of its pause.
+pub(crate) fn owners_for_clients(cluster: &Cluster, vip: IpAddr) -> Vec<u32> {
+    let lan = lan_of(vip);
+    let slow = cluster.all().filter(|node| cluster.answers_after_pause(*node, vip));
+    cluster.answering(lan, vip).chain(slow).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect()
+}
+
+/// The nodes to which the router sends the traffic for the vip.
+pub(crate) fn next_hops(cluster: &Cluster, vip: IpAddr) -> Vec<u32> {
+    let path = |node: u32| cluster.node(node).routes.paths.get(&vip);
+    let best = cluster.all().filter_map(path).min();
+    cluster.all().filter(|node| best.is_some() && path(*node) == best).collect()
 }
 
 /// Layer 2: a client gets an answer, and only from nodes that serve it.
@@ -239,9 +257,7 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     {
         return None;
     }
-    let slow = cluster.all().filter(|node| cluster.answers_after_pause(*node, vip));
-    let owners: Vec<u32> =
-        cluster.answering(lan, vip).chain(slow).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect();
+    let owners = owners_for_clients(cluster, vip);
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
         // A limit of `docs/design/combined-failures.md`: this owner never notices its fault, and keeps the vip.
@@ -335,8 +351,10 @@ fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     {
         return None;
     }
-    let path = |node: u32| cluster.node(node).routes.paths.get(&vip);
-    let Some(best) = cluster.all().filter_map(path).min() else { return Some(("no route".to_owned(), CUT_OFF)) };
+    let next_hops = next_hops(cluster, vip);
+    if next_hops.is_empty() {
+        return Some(("no route".to_owned(), CUT_OFF));
+    }
     let limit = |node: u32| match cluster.connects(cluster.lan_of_session(node), node, GATEWAY) {
         false => Some(EXPIRED),
         true if sees_lost_carrier(cluster, node, vip) && backends(cluster, node, vip).iter().any(|to| *to != node) => {
@@ -344,7 +362,7 @@ fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
         }
         true => (cluster.reaches_api_server(node) && !cluster.network.has_cut(node)).then_some(EXPIRED),
     };
-    let mut failing = cluster.all().filter(|node| path(*node) == Some(best) && has_speaker(cluster, *node));
+    let mut failing = next_hops.into_iter().filter(|node| has_speaker(cluster, *node));
     let is_failing =
         |node: u32| !cluster.connects(cluster.lan_of_session(node), node, GATEWAY) || !serves(cluster, node, vip);
     failing.find_map(|node| {

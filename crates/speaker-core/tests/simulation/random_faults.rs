@@ -1,23 +1,32 @@
-//! Random faults in a cluster with two LANs and a router. Each breach of the promise (`promise.rs`) must end in its
-//! time. After the last repair, pod failover must end, and the router's ARP entries must become right.
+//! Random faults in a cluster with two LANs and a router. Each outage must end as promised (`recovery.rs`), and in its
+//! shorter time (`promise.rs`). After the last repair, pod failover must end, and the router's ARP entries must become
+//! right.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ironlb_announce::FullSnapshot;
 use ironlb_model::{
-    Announcement, Asn, BgpConf, BgpPeer, Eip, GracefulRestart, InterfaceChoice, IpFamily, LocalBgpConfig, Neighbor,
-    Peering, SplitMix64, TrafficPolicy,
+    AddressRange, Announcement, Asn, BgpConf, BgpPeer, Eip, GracefulRestart, InterfaceChoice, IpFamily, LocalBgpConfig,
+    Neighbor, Peering, Pool, SplitMix64, TrafficPolicy,
 };
-use proptest::prelude::*;
 
-use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME, gateway, routed_target};
+use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, RESTART_TIME, gateway, in_ipv6, routed_target};
 use crate::pod_failover::RETURNED;
-use crate::promise::{DOUBTFUL, Past, breaches, is_heard_everywhere, later_service};
+use crate::promise::{DOUBTFUL, Past, breaches, is_heard_everywhere, later_service, service};
 use crate::random::Random;
+use crate::recovery::Recovery;
 use crate::refresh::CORRECTED;
-use crate::{Verdict, config, site};
+use crate::{Verdict, site};
+
+/// A release runs the seeds from 0 up to this one, and `make test-rest` runs the first [`USUAL_HISTORIES`].
+const FIXED_SEEDS: u64 = 1000;
+const USUAL_HISTORIES: u64 = 256;
+
+/// The fixed seeds that fail, and that the test skips. `docs/design/combined-failures.md` has a line that names each.
+const KNOWN_SEEDS: [u64; 0] = [];
 
 /// The number of attempts to begin a fault in one run.
 const FAULTS: usize = 20;
@@ -114,6 +123,25 @@ impl Layout {
     }
 }
 
+/// The families of the Services in Layer 2. Like the layout, they have their own random numbers.
+fn families(seed: u64, layout: Layout) -> &'static [IpFamily] {
+    use IpFamily::{V4, V6};
+    if layout == (Layout::WithoutSubnet { has_link_local: false }) {
+        return &[V4];
+    }
+    Random(SplitMix64::new(seed.rotate_left(16))).fork().one_of(&[&[V4][..], &[V4], &[V6], &[V4, V6]])
+}
+
+/// The same Eip with these families.
+fn with_families(eip: &Eip, families: &[IpFamily]) -> Eip {
+    let in_family = |address, family: &IpFamily| if *family == IpFamily::V6 { in_ipv6(address) } else { address };
+    let range = eip.span.ranges()[0];
+    let in_each = |family| AddressRange::new(in_family(range.first(), family), in_family(range.last(), family));
+    let pool = Pool::new(&families.iter().map(|family| in_each(family).unwrap()).collect::<Vec<_>>(), &[]);
+    let gateways = eip.gateways.iter().flat_map(|one| families.iter().map(|family| in_family(*one, family)));
+    Eip { span: pool.clone(), pool, gateways: gateways.collect(), ..eip.clone() }
+}
+
 /// Two to ten nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
 /// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too. In half of the Eips, a
 /// later Service shares a vip. In a fifth of the clusters, node 0 has the exclude label, like a control plane node.
@@ -139,6 +167,10 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
             eips[lan].interface = InterfaceChoice::CanReach(routed_target(lan));
         }
     }
+    let families = families(seed, layout);
+    for lan in [CLUSTER, FRONT] {
+        eips[lan] = with_families(&eips[lan], families);
+    }
     let chosen: &[usize] = match layout {
         Layout::Any => random.one_of(&[&[1][..], &[2], &[0, 1], &[1, 2], &[0, 1, 2]]),
         _ => random.one_of(&[&[1][..], &[0, 1]]),
@@ -150,6 +182,11 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut cluster = Cluster::of(site, seed, bug);
     cluster.watch_every = Duration::MAX;
     cluster.has_pod_addresses = true;
+    cluster.families = families;
+    if cluster.has_ipv6() {
+        cluster.has_front_link_local = true;
+        cluster.default_gateways.extend([CLUSTER, FRONT].map(gateway).map(in_ipv6));
+    }
     if let Layout::WithoutSubnet { has_link_local } = layout {
         cluster.has_front_subnet = false;
         cluster.has_front_link_local = has_link_local;
@@ -157,10 +194,11 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
     for node in cluster.all() {
         cluster.node_mut(node).has_front = node == 0 || layout == Layout::TwoSpeakers || !random.one_in(4);
     }
-    for range in chosen.iter().flat_map(|n| eips[*n].span.ranges()) {
+    for ranges in chosen.iter().map(|n| eips[*n].span.ranges()) {
+        cluster.vips.extend(ranges.iter().flat_map(|range| [range.first(), range.last()]));
+        let range = ranges[0];
         for (vip, policy) in [(range.first(), TrafficPolicy::Cluster), (range.last(), TrafficPolicy::Local)] {
             let pods = pods(&cluster, &mut random);
-            cluster.vips.push(vip);
             cluster.fault(Fault::Allocate(vip, policy, pods));
         }
         if random.one_in(2) {
@@ -198,7 +236,8 @@ fn any_fault(cluster: &Cluster, kind: FaultKind, mut random: Random) -> Option<(
     use FaultKind::*;
     let (node, other) = (any_node(cluster, &mut random), any_node(cluster, &mut random));
     let lan = random.one_of(&[CLUSTER, FRONT]);
-    let vip = random.one_of(&cluster.vips);
+    // A fault names a Service by its first address.
+    let vip = service(&cluster.site, random.one_of(&cluster.vips))?.addresses().min()?;
     let (sends, receives) = random.one_of(&[(false, false), (false, true), (true, false)]);
     let policy = random.one_of(&[TrafficPolicy::Cluster, TrafficPolicy::Local]);
     let pods = pods(cluster, &mut random);
@@ -268,6 +307,7 @@ pub(crate) struct Run {
     /// The last time at which the link of each node lost some or all frames and kept its carrier.
     lost_frames_at: BTreeMap<u32, u64>,
     deaf_while_alone: Option<u32>,
+    recovery: Recovery,
 }
 
 impl Run {
@@ -283,6 +323,7 @@ impl Run {
             started_at: None,
             lost_frames_at: BTreeMap::new(),
             deaf_while_alone: None,
+            recovery: Recovery::default(),
         }
     }
 
@@ -290,8 +331,9 @@ impl Run {
     pub(crate) fn wait(&mut self, millis: u64, is_patient: bool) -> Verdict {
         let end = self.cluster.millis() + millis;
         self.cluster.run(millis % STEP);
-        while self.cluster.millis() < end || is_patient && !self.open.is_empty() {
+        while self.cluster.millis() < end || is_patient && (!self.open.is_empty() || self.recovery.is_counting) {
             self.cluster.run(STEP);
+            self.recovery.check(&mut self.cluster, STEP)?;
             let (cluster, now) = (&self.cluster, self.cluster.millis());
             let is_behind = |node| !cluster.reaches_api_server(node) && !cluster.node(node).is_off;
             let is_stuck = cluster.processes.iter().any(|process| process.is_running && !process.works());
@@ -323,10 +365,20 @@ impl Run {
             for (what, limit) in breaches(cluster, &past) {
                 let since = before.get(&what).copied().unwrap_or(now);
                 if now - since > limit {
+                    self.wait_for_recovery()?;
                     return Err(format!("from {since} ms to {now} ms: {what}"));
                 }
                 self.open.insert(what, since);
             }
+        }
+        Ok(())
+    }
+
+    /// An outage that exceeds its shorter time may break the promise too, which is worse.
+    fn wait_for_recovery(&mut self) -> Verdict {
+        while self.recovery.is_counting {
+            self.cluster.run(STEP);
+            self.recovery.check(&mut self.cluster, STEP)?;
         }
         Ok(())
     }
@@ -350,6 +402,7 @@ impl Run {
         self.cluster.fault(fault);
         self.deaf_while_alone = self.find_deaf_while_alone();
         self.open.clear();
+        self.recovery.restart(&mut self.cluster);
     }
 
     /// See [`Past::deaf_while_alone`].
@@ -498,21 +551,48 @@ pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
     run.run(layout, Random(SplitMix64::new(seed)).fork()).map_err(|breach| {
         let fronts: Vec<bool> = run.cluster.nodes.iter().map(|node| node.has_front).collect();
         let (log, open) = (run.cluster.log.join("\n"), &run.repairs);
-        format!("{log}\nseed {seed}, {layout:?}, second LAN {fronts:?}, not yet {open:?}: {breach}")
+        let families = run.cluster.families;
+        format!("{log}\nseed {seed}, {layout:?}, {families:?}, second LAN {fronts:?}, not yet {open:?}: {breach}")
     })
 }
 
-/// `IRONLB_HISTORY=SEED` replays only the history with this seed, which the last line of a failure shows.
+/// Clusters with more than four nodes take most of the time and find few bugs, so most new seeds with one are skipped.
+fn is_skipped(seed: u64) -> bool {
+    let is_large = || cluster(seed, Bug::None).nodes.len() > 4;
+    KNOWN_SEEDS.contains(&seed) || (seed >= FIXED_SEEDS && !seed.is_multiple_of(16) && is_large())
+}
+
+/// Runs these seeds on all cores. Returns the last line of each failure.
+#[expect(clippy::disallowed_methods, reason = "each history has its own thread, and its own virtual time")]
+fn failures(seeds: std::ops::Range<u64>) -> Vec<String> {
+    let next = AtomicU64::new(seeds.start);
+    let work = || {
+        let own = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < seeds.end);
+        let logs = own.filter(|seed| !is_skipped(*seed)).filter_map(|seed| random_faults(seed, Bug::None).err());
+        logs.map(|log| log.lines().last().unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    std::thread::scope(|scope| {
+        let cores = std::thread::available_parallelism().unwrap().get();
+        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    })
+}
+
+/// `IRONLB_HISTORIES=NUMBER` sets the number of seeds, and `IRONLB_HISTORY=SEED` the first one. With `IRONLB_HISTORY`
+/// alone, the test replays that history, and prints its whole log if it fails.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "a test has no arguments")]
 fn random_faults_do_not_break_the_promise() {
-    if let Ok(seed) = std::env::var("IRONLB_HISTORY") {
-        return random_faults(seed.parse().unwrap(), Bug::None).unwrap_or_else(|log| panic!("{log}"));
+    let number_in = |variable| std::env::var(variable).ok().map(|text| text.parse::<u64>().unwrap());
+    let (first, count) = (number_in("IRONLB_HISTORY"), number_in("IRONLB_HISTORIES"));
+    if let (Some(seed), None) = (first, count) {
+        return random_faults(seed, Bug::None).unwrap_or_else(|log| panic!("{log}"));
     }
-    // The macro applies PROPTEST_CASES last, so that variable is the number of histories.
-    proptest!(ProptestConfig { cases: crate::USUAL, ..config() }, |(seed: u64)| {
-        random_faults(seed, Bug::None).map_err(TestCaseError::fail)?;
-    });
+
+    let first = first.unwrap_or(0);
+    let failures = failures(first..first + count.unwrap_or(USUAL_HISTORIES));
+
+    assert!(failures.is_empty(), "{}\n{} histories failed", failures.join("\n"), failures.len());
 }
 
 /// A restart changes no route. A drained node first withdraws the routes that other nodes have, and leaves the others

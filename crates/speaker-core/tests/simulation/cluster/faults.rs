@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ironlb_model::{DrainCause, HelloKey, OptIn, Port, Service, ServiceId, TrafficPolicy, Transport, WallTime};
 use ironlb_speaker_core::Input;
 
-use super::{Bug, Cluster, Event, Lan, Message, Node, Pid};
+use super::{Bug, Cluster, Event, Lan, Message, Node, Pid, in_ipv6};
 use crate::site;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -90,6 +90,12 @@ impl Fault {
 impl Cluster {
     fn each_of(&mut self, node: u32, change: impl Fn(&mut Self, Pid)) {
         self.running(node).into_iter().for_each(|pid| change(self, pid));
+    }
+
+    /// The addresses of the Service that is named after this one. A dual-stack Service is named after its IPv4 address.
+    fn addresses_with(&self, vip: IpAddr) -> Vec<IpAddr> {
+        let is_dual_stack = vip.is_ipv4() && self.vips.contains(&in_ipv6(vip));
+        if is_dual_stack { vec![vip, in_ipv6(vip)] } else { vec![vip] }
     }
 
     fn go_on(&mut self, pid: Pid) {
@@ -214,8 +220,8 @@ impl Cluster {
             Fault::DeleteAll => self.edit(10, |site| (site.eips, site.services) = Default::default()),
             Fault::Allocate(vip, traffic_policy, pods) => {
                 let (name, created) = (vip.to_string(), WallTime(self.millis().cast_signed()));
+                let service = site::service(&name, &self.addresses_with(vip));
                 self.edit(300, |site| {
-                    let service = site::service(&name, &[vip]);
                     site::put_service(site, Service { traffic_policy, created, opt_in: OptIn::OpenElb, ..service });
                     site::put_endpoints(site, &name, &pods);
                 });
@@ -227,7 +233,7 @@ impl Cluster {
                 let old: Vec<u32> = self.all().filter(|node| endpoints.any_on(&site::node_name(*node))).collect();
                 self.edit(300, |site| site::put_rollout(site, &id.to_string(), &pods, &old));
             }
-            Fault::Share(vip, pods) => self.edit(300, |site| {
+            Fault::Share(vip, pods) => {
                 let name = format!("{vip}-later");
                 let service = Service {
                     traffic_policy: TrafficPolicy::Local,
@@ -235,11 +241,13 @@ impl Cluster {
                     // With OpenELB's annotations, both Services consent to share their nodes.
                     opt_in: OptIn::OpenElb,
                     ports: [Port { transport: Transport::Udp, number: 53 }].into(),
-                    ..site::service(&name, &[vip])
+                    ..site::service(&name, &self.addresses_with(vip))
                 };
-                site::put_service(site, service);
-                site::put_endpoints(site, &name, &pods);
-            }),
+                self.edit(300, |site| {
+                    site::put_service(site, service);
+                    site::put_endpoints(site, &name, &pods);
+                });
+            }
             Fault::Secret(keys) => {
                 for pid in 0..self.processes.len() {
                     let late = self.random.between(1, 15_000);

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_membership::{Hello, State};
 use ironlb_model::{
-    FrameKind, HostFrame, Interface, InterfaceName, Interfaces, MacAddr, NO_HOST_V4, Prefix, Probe, ProbeKind,
+    FrameKind, HostFrame, Interface, InterfaceName, Interfaces, IpFamily, MacAddr, NO_HOST_V4, Prefix, Probe, ProbeKind,
 };
 
 use super::{Bug, Cluster, Event, Message, Pid};
@@ -36,7 +36,21 @@ pub(super) fn lan_at(interface: &InterfaceName) -> Lan {
 
 /// The LAN with the subnet of this vip.
 pub(crate) fn lan_of(vip: IpAddr) -> Lan {
-    usize::from(matches!(vip, IpAddr::V4(vip) if vip.octets()[0] == 192))
+    usize::from(matches!(in_ipv4(vip), IpAddr::V4(vip) if vip.octets()[0] == 192))
+}
+
+/// The IPv6 address of the host or the Service that has this IPv4 address. Each LAN has a /64.
+pub(crate) fn in_ipv6(address: IpAddr) -> IpAddr {
+    let IpAddr::V4(low) = address else { return address };
+    (0x2001_0db8_u128 << 96 | (lan_of(address) as u128) << 64 | u128::from(low.to_bits())).to_be_bytes().into()
+}
+
+/// The reverse of [`in_ipv6`]. Other addresses stay as they are.
+pub(super) fn in_ipv4(address: IpAddr) -> IpAddr {
+    match address {
+        IpAddr::V6(v6) if !v6.is_unicast_link_local() => <[u8; 4]>::try_from(&v6.octets()[12..]).unwrap().into(),
+        _ => address,
+    }
 }
 
 pub(crate) fn gateway(lan: Lan) -> IpAddr {
@@ -61,6 +75,10 @@ fn request(address: IpAddr, mac: MacAddr) -> HostFrame {
 }
 
 impl Cluster {
+    pub(crate) fn has_ipv6(&self) -> bool {
+        self.families.contains(&IpFamily::V6)
+    }
+
     pub(crate) fn mac(&self, node: u32, lan: Lan) -> MacAddr {
         let [_, _, high, low] = (0x100 + node).to_be_bytes();
         MacAddr([2, 0, u8::from(self.node(node).has_second_mac), u8::from(lan == FRONT), high, low])
@@ -95,12 +113,19 @@ impl Cluster {
         let eth0 = all.by_name.get_mut(&interface_name(CLUSTER)).unwrap();
         eth0.mac = Some(self.mac(node, CLUSTER));
         eth0.up = !is_unplugged[CLUSTER] || self.bug == Bug::IgnoresCarrier;
+        if self.has_ipv6() {
+            let addresses = [in_ipv6(address(node, CLUSTER)), link_local(node)];
+            eth0.prefixes.extend(addresses.map(|address| Prefix::new(address, 64).unwrap()));
+        }
         if self.node(node).has_front {
             let eth1 = site::interface("eth1", &[&format!("{}/16", address(node, FRONT))]);
             let eth1 = Interface { index: 3, mac: Some(self.mac(node, FRONT)), up: !is_unplugged[FRONT], ..eth1 };
             // On every second node, the address goes with the carrier.
             let has_address = self.has_front_subnet && (eth1.up || node.is_multiple_of(2));
             let mut eth1 = if has_address { eth1 } else { Interface { prefixes: Vec::new(), ..eth1 } };
+            if has_address && self.has_ipv6() {
+                eth1.prefixes.push(Prefix::new(in_ipv6(address(node, FRONT)), 64).unwrap());
+            }
             if self.has_front_link_local {
                 eth1.prefixes.push(Prefix::new(link_local(node), 64).unwrap());
             }
@@ -114,6 +139,7 @@ impl Cluster {
         let before = std::mem::replace(&mut self.processes[pid].answers, all.collect());
         let answers = self.processes[pid].answers.clone();
         for (lan, vip) in answers.difference(&before) {
+            self.takeovers.extend(self.passes(*lan, self.processes[pid].node, GATEWAY).then_some(*vip));
             [0, 100, 1100].into_iter().for_each(|after| self.tell(pid, after, Message::Announcement(*lan, *vip)));
         }
         if self.bug == Bug::StopsLate {
@@ -207,7 +233,7 @@ impl Cluster {
     /// The kernels of the probed hosts answer, whatever their processes do.
     pub(super) fn probe(&mut self, pid: Pid, lan: Lan, probed: IpAddr, probe: Probe, kind: Kind) {
         let from = self.processes[pid].node;
-        let node = self.all().find(|node| address(*node, lan) == probed || link_local(*node) == probed);
+        let node = self.all().find(|node| address(*node, lan) == in_ipv4(probed) || link_local(*node) == probed);
         if node.is_some() && self.bug == Bug::IgnoresKernels {
             return;
         }
@@ -247,7 +273,7 @@ impl Cluster {
         let mut hosts: Vec<u32> = self.answering(lan, probed).collect();
         hosts.retain(|owner| self.lan(lan).drops_answers_of != Some(*owner));
         hosts.extend(node);
-        if probed == gateway(lan) || self.used.contains(&probed) {
+        if in_ipv4(probed) == gateway(lan) || self.used.contains(&probed) {
             hosts.push(GATEWAY);
         }
         hosts.retain(|host| reached.contains(host) && self.connects(lan, from, *host));

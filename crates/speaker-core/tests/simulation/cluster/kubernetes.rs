@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{FullSnapshot, ProxyStatus, served_families};
-use ironlb_model::{Endpoint, Endpoints, PodAddress, Port, SliceTargets, Transport};
+use ironlb_model::{Endpoint, Endpoints, IpFamily, PodAddress, Port, SliceTargets, Transport};
 
 use super::{Bug, CLUSTER, Cluster, Event, Message, Pid};
 use crate::network::GATEWAY;
@@ -31,8 +31,12 @@ pub(crate) fn pod_on(node: u32) -> SocketAddr {
     (Ipv4Addr::from(0xac14_0001 + node), POD_PORT.number).into()
 }
 
+fn in_ipv4(endpoints: &Endpoints) -> impl Iterator<Item = &Endpoint> {
+    endpoints.all().iter().filter(|one| one.family == IpFamily::V4)
+}
+
 fn with_pod_addresses(endpoints: Endpoints) -> Endpoints {
-    let pods = endpoints.all().iter().map(|one| {
+    let pods = in_ipv4(&endpoints).map(|one| {
         let node = one.node.as_ref().unwrap().as_str()[1..].parse().unwrap();
         PodAddress { address: pod_on(node).ip(), node: one.node.clone(), ready: one.ready }
     });
@@ -47,16 +51,21 @@ impl Cluster {
 
     /// Changes the objects. The watches send them within `latest` milliseconds.
     pub(crate) fn edit(&mut self, latest: u64, change: impl FnOnce(&mut FullSnapshot)) {
+        let has_ipv6 = self.has_ipv6();
         let site = Arc::make_mut(&mut self.site);
         change(site);
         let is_ready = |endpoint: &Endpoint| endpoint.node.as_ref().is_none_or(|node| site.nodes[node].ready);
         for (id, endpoints) in site.endpoints.clone().iter() {
-            let all = endpoints.all().iter().map(|one| Endpoint {
+            let all = in_ipv4(endpoints).map(|one| Endpoint {
                 ready: is_ready(one) && !one.terminating,
                 serving: is_ready(one),
                 ..one.clone()
             });
-            let endpoints = Endpoints::new(all.collect());
+            let mut all: Vec<Endpoint> = all.collect();
+            if has_ipv6 {
+                all.extend(all.clone().into_iter().map(|one| Endpoint { family: IpFamily::V6, ..one }));
+            }
+            let endpoints = Endpoints::new(all);
             let endpoints = if self.has_pod_addresses { with_pod_addresses(endpoints) } else { endpoints };
             site.endpoints.insert(id.clone(), Arc::new(endpoints));
         }

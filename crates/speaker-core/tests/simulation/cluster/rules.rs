@@ -15,7 +15,7 @@ use ironlb_nftables_rules::{
 };
 use ironlb_speaker_core::LocalFacts;
 
-use super::frames::{address, interface_name, lan_at};
+use super::frames::{address, in_ipv4, interface_name, lan_at};
 use super::{Bug, CLUSTER, Cluster, Event, FRONT, Lan, Message, Pid, Process};
 use crate::traffic::Kind;
 
@@ -213,7 +213,7 @@ impl Cluster {
     /// The kernel of a node answers, whatever its processes do.
     fn ping(&mut self, pid: Pid, to: IpAddr) {
         let from = self.processes[pid].node;
-        let node = self.all().find(|node| address(*node, CLUSTER) == to).unwrap();
+        let node = self.all().find(|node| address(*node, CLUSTER) == in_ipv4(to)).unwrap();
         let losses = [self.network.link_loss(from, node), self.network.link_loss(node, from), self.network.loss];
         if self.connects(CLUSTER, from, node) && !losses.into_iter().any(|loss| self.rules_random.of_thousand(loss)) {
             self.processes[pid].rules.ping_replies.push(to);
@@ -222,8 +222,8 @@ impl Cluster {
 
     fn probe_path(&mut self, node: u32, probe: &PathProbe) {
         self.node_mut(node).sent_probes += 1;
-        let lan = if probe.from == address(node, CLUSTER) { CLUSTER } else { FRONT };
-        let neighbor = self.all().find(|to| address(*to, lan) == probe.to && self.connects(lan, node, *to));
+        let lan = if in_ipv4(probe.from) == address(node, CLUSTER) { CLUSTER } else { FRONT };
+        let neighbor = self.all().find(|to| address(*to, lan) == in_ipv4(probe.to) && self.connects(lan, node, *to));
         let control = ProbeTag { path: probe.path, round: probe.round, is_control: true };
         let forwarded = (!self.node(node).has_source_filter).then_some(ProbeTag { is_control: false, ..control });
 
