@@ -439,6 +439,12 @@ spec:
                         type: string
                       maxItems: 8
                       type: array
+                    canReach:
+                      description: The `can_reach:` targets of Eips that the node reaches through this interface.
+                      items:
+                        type: string
+                      maxItems: 32
+                      type: array
                     hellos:
                       description: >-
                         The other speakers on this LAN. Absent if no address can be announced on this

@@ -88,6 +88,12 @@ spec:
                         type: string
                       maxItems: 8
                       type: array
+                    canReach:
+                      description: The `can_reach:` targets of Eips that the node reaches through this interface.
+                      items:
+                        type: string
+                      maxItems: 32
+                      type: array
                     name:
                       description: The name of the interface.
                       type: string

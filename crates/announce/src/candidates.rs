@@ -49,7 +49,7 @@ pub(crate) struct Candidate<'a> {
     kube_proxy: Option<bool>,
     /// The families in which it forwards packets. `None` without a report.
     forwards: Option<&'a BTreeSet<IpFamily>>,
-    report: Option<&'a SpeakerSummary>,
+    pub(crate) report: Option<&'a SpeakerSummary>,
     /// The sessions whose routes the routers keep while its speaker restarts.
     pub(crate) restarting: Option<Sessions>,
 }

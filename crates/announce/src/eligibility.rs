@@ -11,9 +11,9 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ironlb_model::{Choices, Eip, InterfaceName, IpFamily, Node, NodeSet, Prefix, is_subnet};
+use ironlb_model::{Choices, Eip, InterfaceName, IpFamily, Node, NodeName, NodeSet, Prefix, SpeakerSummary, is_subnet};
 
-use crate::candidates::{Candidate, Candidates, Cordon, Links, is_never_candidate};
+use crate::candidates::{Candidates, Cordon, Links, is_never_candidate};
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::reporter::reports_for;
 use crate::serving::unserved;
@@ -95,16 +95,7 @@ impl<'j> Judgment<'j> {
             }
         }
         self.rules = rules;
-        self.drop_ineligible_owner();
-    }
-
-    fn drop_ineligible_owner(&mut self) {
-        let Some(owner) = self.owner else { return };
-        // This node cannot see the interfaces of some nodes. If such a node is the owner, it has a suitable one.
-        let has_unknown_interfaces = self.eip_rules.unknown.contains(owner);
-        if !self.nodes.contains(owner) && !has_unknown_interfaces {
-            self.owner = None;
-        }
+        self.owner = self.owner.filter(|owner| self.nodes.contains(*owner));
     }
 
     /// Applies a rule that holds even if no node passes it.
@@ -187,11 +178,6 @@ impl<'j> Judgment<'j> {
     /// The nodes on the LAN on which `node` would answer for the vip.
     pub(crate) fn on_lan_of(&self, node: usize) -> NodeSet {
         self.eip_rules.on_same_lan(self.candidates, node, self.vip.address)
-    }
-
-    /// True if a node whose routes this node does not know has a usable endpoint. Such a node elects itself.
-    pub(crate) fn may_have_unknown_successor(&self) -> bool {
-        self.nodes_with_endpoint().is_some_and(|nodes| nodes.overlap(&self.eip_rules.unknown).is_some())
     }
 
     /// `None` if no candidate has a usable endpoint.
@@ -354,7 +340,7 @@ impl<'a> Judge<'a> {
         let mut interfaces = Vec::new();
         for eip in snapshot.eips.values().filter(|eip| eip.in_layer2()) {
             let rules = self.get_or_build_rules(eip);
-            let allowed_and_wired = rules.allowed_nics(&wired, node);
+            let allowed_and_wired = rules.allowed_nics(&wired, node, &view.can_reach);
             // The first and the last address stand for their range. `layer2.rs` adds the interface of each vip.
             for address in eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]) {
                 if let Some(nic) = rules.choice.interface_for(&rules.own_nics, node, address) {
@@ -416,10 +402,6 @@ struct EipRules<'a> {
     with_off_subnet: NodeSet,
     /// For each subnet of those interfaces: the nodes that have it.
     lans: BTreeMap<Prefix, NodeSet>,
-    /// The nodes for which this node does not know whether they have an interface. This node elects none of them,
-    /// because no node would answer if the elected node had no interface. Each of them elects itself. If one of them is
-    /// the owner, it has an interface.
-    unknown: NodeSet,
     /// For each subnet of an interface that the Eip allows: the nodes that have it.
     subnets: BTreeMap<Prefix, NodeSet>,
     /// The prefix lengths in `subnets`. A vip is looked up once for each.
@@ -443,7 +425,6 @@ impl<'a> EipRules<'a> {
             tiers: candidates.tiers_for(eip),
             with_off_subnet: candidates.index.none(),
             lans: BTreeMap::new(),
-            unknown: candidates.index.none(),
             subnets: BTreeMap::new(),
             lengths: BTreeSet::new(),
             lans_of_subnets: OnceCell::new(),
@@ -461,11 +442,8 @@ impl<'a> EipRules<'a> {
     /// Records the subnets on which each selected node can answer, and the allowed interfaces of this node.
     fn record_interfaces(&mut self, candidates: &Candidates<'a>, view: &LocalView) {
         for (n, candidate) in candidates.nodes.iter().enumerate().filter(|(n, _)| self.selected.contains(*n)) {
-            let Some(allowed) = self.nics_of_candidate(candidate, view) else {
-                self.unknown.insert(n);
-                continue;
-            };
-
+            let routes = routes_of(candidate.name, candidate.report, view);
+            let allowed = self.allowed_nics(&candidate.nics, candidate.node, routes);
             if let Some(nic) = self.choice.off_subnet(&allowed, candidate.node, None) {
                 self.with_off_subnet.insert(n);
                 for subnet in nic.subnets() {
@@ -483,25 +461,11 @@ impl<'a> EipRules<'a> {
         self.lengths = self.subnets.keys().map(Prefix::prefix_len).collect();
     }
 
-    /// The interfaces on which a candidate may answer. `None` if this node cannot know them.
-    fn nics_of_candidate(&self, candidate: &Candidate<'a>, view: &LocalView) -> Option<Vec<Nic<'a>>> {
-        if let Some(chosen) = chosen_by_node(&candidate.nics, candidate.node) {
-            return Some(chosen);
-        }
-        if *candidate.name != view.node {
-            return self.choice.allows_other(&candidate.nics);
-        }
-        let route = if let Choice::CanReach(target) = self.choice { view.can_reach.get(&target) } else { None };
-        Some(self.choice.allows_own(&candidate.nics, route))
-    }
-
     /// The nodes that could announce the vip if they had an endpoint.
     fn able_nodes(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {
         if self.is_layer2 {
             let on_subnet = candidates.union(self.subnets_with(vip));
-            let mut nodes = if on_subnet.is_empty() { self.with_off_subnet.clone() } else { on_subnet };
-            nodes.unite(&self.unknown);
-            return nodes;
+            return if on_subnet.is_empty() { self.with_off_subnet.clone() } else { on_subnet };
         }
 
         let with_session = NodeSet::of(&candidates.nodes, |one| one.has_routes(self.eip, IpFamily::of(vip)));
@@ -656,12 +620,17 @@ impl<'a> EipRules<'a> {
         candidates.union(self.lans.values().filter(|nodes| nodes.contains(node)))
     }
 
-    /// The interfaces of a report on which its node may answer.
-    fn allowed_nics<'n>(&self, nics: &[Nic<'n>], node: &Node) -> Vec<Nic<'n>> {
+    /// The interfaces on which a node may answer.
+    fn allowed_nics<'n>(
+        &self,
+        nics: &[Nic<'n>],
+        node: &Node,
+        routes: &BTreeMap<IpAddr, InterfaceName>,
+    ) -> Vec<Nic<'n>> {
         if !self.eip.selects(node) {
             return Vec::new();
         }
-        chosen_by_node(nics, node).or_else(|| self.choice.allows_other(nics)).unwrap_or_default()
+        chosen_by_node(nics, node).unwrap_or_else(|| self.choice.allows(nics, routes))
     }
 
     /// All subnets on the LAN that has the subnet of this vip. `None` if no node has that subnet. Dead nodes and
@@ -682,7 +651,7 @@ impl<'a> EipRules<'a> {
                 continue;
             }
 
-            for nic in self.allowed_nics(&wired_nics(report, view), node) {
+            for nic in self.allowed_nics(&wired_nics(report, view), node, routes_of(&node.name, Some(report), view)) {
                 for subnet in nic.prefixes.iter().filter(|prefix| self.is_subnet_with_vips(prefix)) {
                     // An interface without a subnet may be on any LAN.
                     let lan = lans.entry(subnet.trunc()).or_insert_with(|| [Prefix::default()].into());
@@ -718,6 +687,16 @@ impl<'a> EipRules<'a> {
         let prefixes = self.lengths.iter().filter_map(move |length| Prefix::new(vip, *length).ok());
         prefixes.filter_map(|prefix| self.subnets.get(&prefix.trunc()))
     }
+}
+
+/// The routes of a node to the `can_reach` targets. Those of this node may be newer than its report. Another node
+/// without a report has no known interfaces, so its routes do not matter.
+fn routes_of<'r>(
+    node: &NodeName,
+    report: Option<&'r SpeakerSummary>,
+    view: &'r LocalView,
+) -> &'r BTreeMap<IpAddr, InterfaceName> {
+    report.filter(|_| *node != view.node).map_or(&view.can_reach, |report| &report.can_reach)
 }
 
 /// True if hellos show an address of this interface and an address of this subnet on one LAN.

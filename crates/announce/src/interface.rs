@@ -6,6 +6,7 @@
 //! can choose the interface instead.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::iter;
 use std::net::IpAddr;
 
@@ -124,26 +125,17 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// The allowed interfaces of another node, best first. `None` if this node cannot know them: it does not know the
-    /// routes of other nodes, so it can check only a target on a subnet of the other node.
-    pub(crate) fn allows_other<'n>(&self, nics: &[Nic<'n>]) -> Option<Vec<Nic<'n>>> {
-        match self {
-            Self::CanReach(target) => on_link(nics, *target).map(|nic| vec![nic]),
-            Self::Any | Self::Named(_) => Some(self.allows_own(nics, None)),
-        }
-    }
-
-    /// The allowed interfaces of this node, best first. `route` is the interface of the route to the `can_reach`
-    /// target.
+    /// The allowed interfaces of a node, best first. `routes` has the interface of its route to each `can_reach` target.
     ///
-    /// The kernel's route to an address of the node itself names the loopback. Then the subnets decide, as in
-    /// [`Choice::allows_other`], so all nodes agree.
-    pub(crate) fn allows_own<'n>(&self, nics: &[Nic<'n>], route: Option<&InterfaceName>) -> Vec<Nic<'n>> {
+    /// The kernel's route to an address of the node itself names the loopback. Then the subnets decide.
+    pub(crate) fn allows<'n>(&self, nics: &[Nic<'n>], routes: &BTreeMap<IpAddr, InterfaceName>) -> Vec<Nic<'n>> {
         let named = |name: &InterfaceName| nics.iter().find(|nic| nic.is_called(name) && nic.up).copied();
         match self {
             Self::Any => nics_that_are_up(nics),
             Self::Named(names) => names.iter().filter_map(|name| named(name)).collect(),
-            Self::CanReach(target) => route.and_then(named).or_else(|| on_link(nics, *target)).into_iter().collect(),
+            Self::CanReach(target) => {
+                routes.get(target).and_then(named).or_else(|| on_link(nics, *target)).into_iter().collect()
+            }
         }
     }
 
@@ -225,7 +217,7 @@ fn nics_that_are_up<'n>(nics: &[Nic<'n>]) -> Vec<Nic<'n>> {
 }
 
 /// The interfaces that a speaker reports: ARP requests arrive there, and they have an address that is not link-local or
-/// an Eip names them. A node has hundreds of other interfaces, one for each pod.
+/// an Eip chooses them by a name or a route. A node has hundreds of other interfaces, one for each pod.
 pub(crate) fn reportable_interfaces<'a>(
     interfaces: &'a Interfaces,
     is_named: impl Fn(&InterfaceName) -> bool + 'a,

@@ -89,8 +89,9 @@ struct Standing<'a> {
     nearest: Option<NodeSet>,
     /// Set if this node claims the vip when no better node does.
     last_resort: Option<Candidacy>,
-    /// True if this node owns the vip and can elect no successor, but a node with unknown routes may take an offer.
-    offers_to_unknown: bool,
+    /// True if this node owns the vip, and no node has a route to the `can_reach` target any more. Clients on the LAN
+    /// need no route, so this node offers the vip, and answers until some node can take it.
+    is_kept_without_route: bool,
 }
 
 /// The inputs of one decision, and its result so far.
@@ -132,7 +133,7 @@ impl<'a> Round<'a> {
             is_kept_despite_drain: false,
             nearest: None,
             last_resort: None,
-            offers_to_unknown: false,
+            is_kept_without_route: false,
         };
         let judgment = match self.judge.judge(vip) {
             Ok(judgment) => judgment,
@@ -148,8 +149,8 @@ impl<'a> Round<'a> {
         standing.refusal = judgment.why_withheld();
         if judgment.nodes.is_empty() {
             standing.nearest = Some(judgment.nodes_passing_most_rules());
-            standing.offers_to_unknown =
-                self.view.owners.get(&vip.address) == Some(&self.view.node) && judgment.may_have_unknown_successor();
+            standing.is_kept_without_route = self.view.owners.get(&vip.address) == Some(&self.view.node)
+                && matches!(standing.refusal, Some(WithholdCause::CannotReach { .. }));
         }
         standing.last_resort = last_resort_candidacy(vip, judgment.last_rank, self.view);
         if judgment.last_rank.is_some() {
@@ -185,7 +186,7 @@ impl<'a> Round<'a> {
     ) {
         let vip = standing.vip;
         let elected = winner.and_then(|winner| candidacy(election, winner, self.view, self.candidates));
-        let offer = standing.offers_to_unknown.then_some(Candidacy::HandsOver);
+        let offer = standing.is_kept_without_route.then_some(Candidacy::HandsOver);
         let Some(candidacy) = elected.or(offer).or(standing.last_resort) else { return };
         let may_winner_be_late = self.memory.takeover.ends_at().is_some() && winner != self.candidates.own;
         if may_winner_be_late && candidacy != Candidacy::HandsOver {
@@ -210,7 +211,7 @@ impl<'a> Round<'a> {
 
     /// Records the vip as owned or withheld, and the cause if this node must report it.
     fn own_or_withhold(&mut self, standing: Standing<'_>, winner: Option<usize>, interface: Option<&InterfaceName>) {
-        let Standing { vip, refusal, is_kept_despite_drain, nearest, offers_to_unknown, .. } = standing;
+        let Standing { vip, refusal, is_kept_despite_drain, nearest, is_kept_without_route, .. } = standing;
         let is_elected = winner.is_some() && winner == self.candidates.own;
 
         // One node reports on each vip: the winner, or else one of the nodes that pass the most rules.
@@ -227,7 +228,8 @@ impl<'a> Round<'a> {
         }
 
         // An owner answers until the winner has claimed the vip.
-        if is_elected || offers_to_unknown || (winner.is_some() && self.memory.answering.contains_key(&vip.address)) {
+        if is_elected || is_kept_without_route || (winner.is_some() && self.memory.answering.contains_key(&vip.address))
+        {
             let causes = without_pod_on(&self.view.node, vip, is_elected);
             self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));
         }
@@ -250,9 +252,9 @@ impl<'a> Round<'a> {
 
         let owner = self.view.owners.get(&vip.address);
         let owner_problem = self.problem_of_owner(vip.address, owner);
-        // Other nodes also report a problem that the owner cannot report itself. An offer to unknown routes may never
-        // be taken, and then only its owner knows that no failover is left.
-        let must_report = is_reporter || offers_to_unknown || owner_problem.is_some();
+        // Other nodes also report a problem that the owner cannot report itself. An owner without a route reports that
+        // no failover is left.
+        let must_report = is_reporter || is_kept_without_route || owner_problem.is_some();
         let cause = owner_problem.or(refusal).unwrap_or_else(|| reason_of_other_owner(self.candidates, winner, owner));
         if must_report {
             self.decision.to_report.push((vip.address, cause.clone()));

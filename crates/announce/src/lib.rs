@@ -20,9 +20,7 @@
 //! Invariants:
 //! - In [`Announcements`], a vip with one protocol is in exactly one of `layer2`, `bgp` and `withheld`. A vip with both
 //!   is in `layer2` or `withheld`, and may also be in `bgp`. Each withheld vip has a [`WithholdCause`].
-//! - Among nodes with one view, exactly one has a vip in `layer2` if any node may announce the vip. There is one
-//!   exception, before the first claim: if a router leads to a `can_reach` target, each node knows only its own route
-//!   and elects itself.
+//! - Among nodes with one view, exactly one has a vip in `layer2` if any node may announce the vip.
 //! - An owner that still may announce the vip keeps it, unless `ironlb rebalance` has chosen another node.
 //!
 //! Start reading at [`step()`], then `decide.rs`.

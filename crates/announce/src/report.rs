@@ -24,7 +24,8 @@ pub(crate) fn report(
     withheld: Vec<(IpAddr, WithholdCause)>,
     vips: &[Vip<'_>],
 ) -> SpeakerReport {
-    let named = named_interfaces(snapshot);
+    let mut named = named_interfaces(snapshot);
+    named.extend(view.can_reach.values());
     SpeakerReport {
         node: view.node.clone(),
         ready: true,
@@ -36,6 +37,7 @@ pub(crate) fn report(
         missing_proxy_rules: view.missing_proxy_rules.clone(),
         forwards: view.forwards.clone(),
         blocked_paths: view.blocked_paths.clone(),
+        can_reach: view.can_reach.clone(),
         gateways: view.gateways.clone(),
         bgp: bgp_report(bgp, view, advertised),
         withheld_count: u64::try_from(withheld.len()).unwrap_or(u64::MAX),

@@ -26,6 +26,7 @@ pub(crate) const MAX_INTERFACES: usize = ironlb_model::SpeakerReport::MAX_INTERF
 pub(crate) const MAX_MACS: usize = 2 * MAX_INTERFACES;
 pub(crate) const MAX_PREFIXES: usize = 256;
 pub(crate) const MAX_ALTERNATIVE_NAMES: usize = 8;
+pub(crate) const MAX_CAN_REACH: usize = 32;
 pub(crate) const MAX_GATEWAYS: usize = 32;
 const MAX_LISTENERS: usize = 64;
 pub(crate) const MAX_SESSIONS: usize = 1000;
@@ -147,6 +148,7 @@ impl SpeakerStatus {
         for interface in self.interfaces.iter_mut().flatten() {
             cut_prefixes(&mut interface.prefixes, longest);
             cut(&mut interface.alternative_names, MAX_ALTERNATIVE_NAMES);
+            cut(&mut interface.can_reach, MAX_CAN_REACH);
             if let Some(hellos) = &mut interface.hellos {
                 cut(&mut hellos.missing, MAX_NAMED.min(longest));
                 cut(&mut hellos.unexpected, MAX_NAMED.min(longest));
@@ -233,6 +235,9 @@ pub struct SpeakerInterface {
     /// The addresses of the interface with their prefix length, such as `192.0.2.1/24`.
     #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
+    /// The `can_reach:` targets of Eips that the node reaches through this interface.
+    #[schemars(extend("maxItems" = MAX_CAN_REACH))]
+    pub can_reach: Option<Vec<String>>,
     /// The other speakers on this LAN. Absent if no address can be announced on this interface.
     pub hellos: Option<SpeakerHellos>,
 }

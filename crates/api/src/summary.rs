@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 use crate::speaker::{
-    MAX_ALTERNATIVE_NAMES, MAX_FAMILIES, MAX_GATEWAYS, MAX_INTERFACES, MAX_LISTED, MAX_MACS, MAX_PATHS, MAX_PREFIXES,
-    MAX_SESSIONS, MAX_WITHHELD, cut, cut_prefixes, shrink,
+    MAX_ALTERNATIVE_NAMES, MAX_CAN_REACH, MAX_FAMILIES, MAX_GATEWAYS, MAX_INTERFACES, MAX_LISTED, MAX_MACS, MAX_PATHS,
+    MAX_PREFIXES, MAX_SESSIONS, MAX_WITHHELD, cut, cut_prefixes, shrink,
 };
 use crate::{Asn, BlockedPath};
 
@@ -98,6 +98,7 @@ impl SummaryStatus {
         for interface in self.interfaces.iter_mut().flatten() {
             cut_prefixes(&mut interface.prefixes, longest);
             cut(&mut interface.alternative_names, MAX_ALTERNATIVE_NAMES);
+            cut(&mut interface.can_reach, MAX_CAN_REACH);
         }
         cut(&mut self.macs, MAX_MACS);
         cut(&mut self.other_addresses, MAX_OTHER_ADDRESSES);
@@ -126,6 +127,9 @@ pub struct SummaryInterface {
     /// The addresses of the interface with their prefix length.
     #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
+    /// The `can_reach:` targets of Eips that the node reaches through this interface.
+    #[schemars(extend("maxItems" = MAX_CAN_REACH))]
+    pub can_reach: Option<Vec<String>>,
     /// True if the speaker sends hellos on the interface.
     pub sends_hellos: Option<bool>,
 }

@@ -152,12 +152,8 @@ impl OwnedVip<'_> {
 
     /// Why a drained owner does not hand over to this node, although the node could serve the vip.
     fn why_only_at_stop(&self, node: &Node) -> Option<&'static str> {
-        let interfaces = self.allowed_interfaces(node);
-        let reaches = |address| interfaces.iter().any(|nic| has_subnet_of(nic, address));
-        if node.layer2_interface.is_none() && self.can_reach_target().is_some_and(|target| !reaches(target)) {
-            return Some("the can_reach target of the Eip is behind a router");
-        }
-        if self.interface.is_some_and(|own| has_subnet_of(own, self.address)) && !reaches(self.address) {
+        let is_on_subnet = self.allowed_interfaces(node).iter().any(|nic| has_subnet_of(nic, self.address));
+        if self.interface.is_some_and(|own| has_subnet_of(own, self.address)) && !is_on_subnet {
             return Some("the node that could take over is not on the subnet of the address");
         }
         // An owner without kube-proxy's rules hands over even to a drained node.
@@ -191,6 +187,10 @@ impl OwnedVip<'_> {
             if !chosen.is_empty() {
                 return chosen;
             }
+        }
+        if let Some(target) = self.can_reach_target() {
+            let route = report.can_reach.get(&target);
+            return working.filter(|nic| route == Some(&nic.name) || has_subnet_of(nic, target)).collect();
         }
         working.filter(|nic| self.eip.named_interfaces().is_empty() || names_interface(self.eip, nic)).collect()
     }

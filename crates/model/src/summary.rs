@@ -23,6 +23,8 @@ pub struct SpeakerSummary {
     pub macs: Vec<MacAddr>,
     /// The interfaces on which the speaker could answer.
     pub interfaces: Vec<ReportedInterface>,
+    /// For each `can_reach:` target of an Eip: the interface of the node's route to it.
+    pub can_reach: BTreeMap<IpAddr, InterfaceName>,
     /// The interfaces on which the speaker sends hellos.
     pub lans: BTreeSet<InterfaceName>,
     /// The addresses on the other interfaces.
@@ -94,6 +96,7 @@ impl From<&SpeakerReport> for SpeakerSummary {
             ready: report.ready,
             macs: report.macs.clone(),
             interfaces: report.interfaces.clone(),
+            can_reach: report.can_reach.clone(),
             lans: report.lans.keys().cloned().collect(),
             other_addresses: report.other_addresses.clone(),
             kube_proxy: report.kube_proxy,

@@ -183,6 +183,7 @@ pub(crate) fn summary_status(summary: &SpeakerSummary) -> SummaryStatus {
         alternative_names: texts(&interface.alternative_names),
         up: Some(interface.up),
         prefixes: texts(&interface.prefixes),
+        can_reach: targets_through(&interface.name, &summary.can_reach),
         sends_hellos: summary.lans.contains(&interface.name).then_some(true),
     });
     SummaryStatus {
@@ -391,12 +392,17 @@ fn missing_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTi
     problem(Reason::InterfaceDown, message, since)
 }
 
+fn targets_through(interface: &InterfaceName, routes: &BTreeMap<IpAddr, InterfaceName>) -> Option<Vec<String>> {
+    texts(routes.iter().filter(|(_, through)| *through == interface).map(|(target, _)| target))
+}
+
 fn interfaces(report: &SpeakerReport) -> Vec<SpeakerInterface> {
     let interfaces = report.interfaces.iter().map(|interface| SpeakerInterface {
         name: interface.name.to_string(),
         alternative_names: texts(&interface.alternative_names),
         up: Some(interface.up),
         prefixes: Some(interface.prefixes.iter().map(ToString::to_string).collect()),
+        can_reach: targets_through(&interface.name, &report.can_reach),
         hellos: report.lans.get(&interface.name).map(hellos),
     });
     interfaces.collect()
@@ -464,6 +470,7 @@ mod tests {
                 .into(),
             taken: [(owned, Default::default())].into(),
             epochs: [(owned, 7)].into(),
+            can_reach: [([203, 0, 113, 1].into(), "eth0".into())].into(),
             lans: [("eth0".into(), LanReport::new(&["n2".into()].into(), &["n3".into()].into()))].into(),
             key_id: Some("key".to_owned()),
             bgp: BgpReport {

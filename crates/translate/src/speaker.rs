@@ -55,6 +55,7 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         ipvs: status.ipvs.unwrap_or(false),
         kube_proxy: status.kube_proxy_answers,
         missing_proxy_rules: texts(&status.missing_proxy_rules).filter_map(family_of).collect(),
+        can_reach: status.interfaces.iter().flatten().flat_map(|one| routes(&one.name, &one.can_reach)).collect(),
         gateways,
         unusable_gateways: unusable_gateways.map(|one| (one.eip.as_str().into(), one.message.clone())).collect(),
         owned,
@@ -97,6 +98,7 @@ pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerSummary {
         ready: status.ready.unwrap_or(false),
         macs: texts(&status.macs).filter_map(|text| text.parse().ok()).collect(),
         interfaces: interfaces().map(summary_interface).collect(),
+        can_reach: interfaces().flat_map(|one| routes(&one.name, &one.can_reach)).collect(),
         lans: lans.map(|interface| interface.name.as_str().into()).collect(),
         other_addresses: texts(&status.other_addresses).filter_map(parse_stored).collect(),
         kube_proxy: status.kube_proxy_answers,
@@ -110,6 +112,13 @@ pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerSummary {
         blocked_paths: status.blocked_paths.iter().flatten().filter_map(blocked_path).collect(),
         bgp,
     }
+}
+
+fn routes<'a>(
+    interface: &'a str,
+    targets: impl Into<Option<&'a Vec<String>>>,
+) -> impl Iterator<Item = (IpAddr, InterfaceName)> {
+    texts(targets).filter_map(parse_stored).map(move |target| (target, interface.into()))
 }
 
 fn summary_interface(given: &api::SummaryInterface) -> ReportedInterface {

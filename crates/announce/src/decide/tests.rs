@@ -643,35 +643,23 @@ fn only_the_vips_of_a_dead_node_move_and_the_load_stays_even() {
 }
 
 #[test]
-fn each_node_judges_only_its_own_route() {
-    // 203.0.113.1 is behind a router, so each node knows only its own route.
-    let mut site = site(3, 1);
+fn nodes_elect_only_those_that_report_a_route_to_the_can_reach_target() {
+    let mut site = site(3, 30);
     let target = ip("203.0.113.1");
     edit_eip(&mut site, |e| e.interface = InterfaceChoice::CanReach(target));
     let mut views = views(3);
     for view in &mut views[..2] {
         view.can_reach.insert(target, "eth0".into());
+        Arc::make_mut(site.speakers.get_mut(&view.node).unwrap()).can_reach = view.can_reach.clone();
     }
 
-    // Each node with a route elects itself, and the claims decide.
-    assert_eq!(owners(&site, vip(0), &views), [node_name(0), node_name(1)]);
+    let owners: BTreeSet<Vec<NodeName>> = (0..30).map(|n| owners(&site, vip(n), &views)).collect();
+
+    assert_eq!(owners, [vec![node_name(0)], vec![node_name(1)]].into());
     assert_eq!(
         crate::site::variant(&decide(&site, &views[2], &Memory::default(), NOW).withheld[&vip(0)]),
         "CannotReach"
     );
-
-    for view in &mut views {
-        view.owners.insert(vip(0), node_name(1));
-    }
-    assert_eq!(owners(&site, vip(0), &views), [node_name(1)]);
-
-    // All nodes know an address on a subnet that they share.
-    edit_eip(&mut site, |e| e.interface = InterfaceChoice::CanReach(node_address(77)));
-    for view in &mut views {
-        view.owners.clear();
-        view.can_reach.insert(node_address(77), "eth0".into());
-    }
-    assert_eq!(owners(&site, vip(0), &views).len(), 1);
 }
 
 /// `n0` is dead, and was the only node with the subnet of the vip.

@@ -36,7 +36,7 @@ fn taken(choice: InterfaceChoice, list: &[&str], all: &[Interface], route: Optio
     let node = Node { addresses: vec![ip("198.51.100.9"), ip("2001:db8::9")], ..node(1) };
     let choice = Choice::of(&eip);
     let nics = own_nics(&view.interfaces);
-    let allowed = choice.allows_own(&nics, target.and_then(|target| view.can_reach.get(&target)));
+    let allowed = choice.allows(&nics, &view.can_reach);
     match choice.interface_for(&allowed, &node, ip(vip)) {
         Some(nic) => nic.name.to_string(),
         None => crate::site::variant(&choice.reason(&view)).to_owned(),
@@ -143,12 +143,12 @@ fn another_nodes_route_is_known_only_to_its_own_subnets() {
         interface("eth2", &["203.0.113.9/32"]),
     ];
     let nics = interfaces.each_ref().map(Nic::from);
-    let names = |target: &str| -> Option<Vec<&str>> {
-        Some(Choice::CanReach(ip(target)).allows_other(&nics)?.iter().map(|nic| nic.name.as_str()).collect())
+    let names = |target: &str| -> Vec<&str> {
+        Choice::CanReach(ip(target)).allows(&nics, &[].into()).iter().map(|nic| nic.name.as_str()).collect()
     };
-    assert_eq!(names("198.51.100.1"), Some(vec!["eth1"]));
-    assert_eq!(names("203.0.113.9"), Some(vec!["eth2"]), "its own address");
-    assert_eq!(names("203.0.113.1"), None);
+    assert_eq!(names("198.51.100.1"), ["eth1"]);
+    assert_eq!(names("203.0.113.9"), ["eth2"], "its own address");
+    assert_eq!(names("203.0.113.1"), [""; 0]);
 }
 
 #[test]

@@ -54,6 +54,14 @@ fn with_routed_can_reach(nodes: u32, seed: u64) -> Cluster {
     cluster
 }
 
+/// Node 0 is the owner.
+fn with_routed_can_reach_and_two_pods() -> Cluster {
+    let mut cluster = with_routed_can_reach(2, 1);
+    cluster.fault(Fault::MovePods(site::vip(0), vec![0, 1]));
+    cluster.run(1000);
+    cluster
+}
+
 #[test]
 fn rollout_with_a_routed_can_reach_has_no_gap() {
     for nodes in [2, 3] {
@@ -92,16 +100,28 @@ fn owner_with_a_routed_can_reach_reports_that_no_node_takes_its_offer() {
 }
 
 #[test]
-fn owner_reports_its_lost_route_for_can_reach_while_no_node_takes_its_offer() {
-    let mut cluster = with_routed_can_reach(2, 1);
-    cluster.fault(Fault::MovePods(site::vip(0), vec![0, 1]));
-    cluster.run(1000);
-    cluster.fault(Fault::Stop(1, true));
+fn vip_with_a_routed_can_reach_leaves_a_node_that_is_drained_or_loses_its_route() {
+    let drain = |cluster: &mut Cluster| cluster.fault(Fault::Drain(0, true));
+    let lose_route = |cluster: &mut Cluster| cluster.edit_facts(0, |facts| facts.can_reach.clear());
+    for (what, change) in [("drain", drain as fn(&mut Cluster)), ("lost route", lose_route)] {
+        let mut cluster = with_routed_can_reach_and_two_pods();
 
-    cluster.edit_facts(0, |facts| facts.can_reach.clear());
-    cluster.run(1000);
+        change(&mut cluster);
+        cluster.run(4000);
 
-    assert_eq!(owners(&cluster), [site::node_name(0)].into());
+        assert_eq!(owners(&cluster), [site::node_name(1)].into(), "{what}");
+        judge(&mut cluster, 0.0, WIRE).unwrap();
+    }
+}
+
+#[test]
+fn owner_answers_and_reports_it_if_all_nodes_lose_their_route_for_can_reach() {
+    let mut cluster = with_routed_can_reach_and_two_pods();
+
+    (0..2).for_each(|node| cluster.edit_facts(node, |facts| facts.can_reach.clear()));
+    cluster.run(10_000);
+
+    judge(&mut cluster, 0.0, 0.0).unwrap();
     let withheld = &cluster.decision(0).report.shared.withheld;
     assert!(withheld.iter().any(|one| one.reason == "InterfaceNotFound"), "{withheld:?}");
 }

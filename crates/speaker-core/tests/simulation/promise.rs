@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use ironlb_announce::FullSnapshot;
-use ironlb_model::{InterfaceChoice, IpFamily, Service, TrafficPolicy};
+use ironlb_model::{IpFamily, Service, TrafficPolicy};
 
 use crate::cluster::{CLUSTER, Cluster, FRONT, Lan, lan_of};
 use crate::network::GATEWAY;
@@ -209,11 +209,6 @@ fn is_offer_ignored(cluster: &Cluster, vip: IpAddr) -> bool {
     })
 }
 
-/// A limit of `docs/eip.md`: with a `can_reach` target behind a router, no fault of a living owner moves the vip.
-fn has_routed_can_reach(cluster: &Cluster, vip: IpAddr) -> bool {
-    cluster.site.eips.values().any(|eip| eip.spans(vip) && matches!(eip.interface, InterfaceChoice::CanReach(_)))
-}
-
 /// An otherwise healthy node without kube-proxy's table gets no traffic, if a healthy node with the table could serve.
 fn with_proxy_table(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     // A limit of `docs/design/election.md`: the state travels through the API server.
@@ -227,8 +222,7 @@ fn with_proxy_table(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
         cluster.node(node).lacks_proxy_table && works(node) && cluster.all().any(can_replace)
     };
 
-    let owner =
-        cluster.answering(lan, vip).find(|node| !has_routed_can_reach(cluster, vip) && is_replaceable(*node, &|_| lan));
+    let owner = cluster.answering(lan, vip).find(|node| is_replaceable(*node, &|_| lan));
     let mut next_hops = next_hops(cluster, vip).into_iter();
     let node = owner.or_else(|| next_hops.find(|node| is_replaceable(*node, &|node| cluster.lan_of_session(node))))?;
     Some((format!("n{node} gets traffic without kube-proxy's table"), TABLE_MISSED))
@@ -286,12 +280,6 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let limit = |node: u32| match () {
         // The owner may not hear the node that replaces it.
         () if cluster.lan(lan).has_cut(node) => None,
-        () if has_routed_can_reach(cluster, vip)
-            && !is_local(cluster, vip)
-            && !cluster.connects(CLUSTER, node, GATEWAY) =>
-        {
-            None
-        }
         () if !cluster.has_api_server => {
             (sees_lost_carrier(cluster, node, vip) && !cluster.all().any(is_behind)).then_some(AT_ONCE)
         }
@@ -318,7 +306,7 @@ fn on_good_link(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let can_judge = past.bad_links == 1 && healthy >= 2 && has_speaker(cluster, owner) && !past.had_old_objects;
     let has_addresses_to_probe = lan == CLUSTER || cluster.has_front_subnet || cluster.has_front_link_local;
     // A lost table counts more than a lossy link.
-    let may_stay = has_routed_can_reach(cluster, vip) || past.had_lost_table || !has_addresses_to_probe;
+    let may_stay = past.had_lost_table || !has_addresses_to_probe;
     (can_judge && !may_stay && is_servable(cluster, vip, |_| lan, false))
         .then(|| (format!("n{owner} is lossy and answers"), LOSSY))
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use ironlb_model::{InterfaceChoice, TrafficPolicy};
+use ironlb_model::TrafficPolicy;
 
-use crate::cluster::{Bug, CLUSTER, Cluster, Fault, routed_target};
+use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::connections::{owner, started, started_with_bgp};
-use crate::site::{edit_eip, vip};
+use crate::site::vip;
 use crate::{WIRE, judge, measure};
 
 /// The ways in which a user moves the vips away from a node.
@@ -147,18 +147,12 @@ fn shared_vip_leaves_the_only_common_node() {
 }
 
 #[test]
-fn vip_stays_without_hellos_and_with_a_routed_can_reach() {
-    for lacks_hellos in [true, false] {
-        let mut cluster = Cluster::new(3, 1, 1, Bug::None);
-        cluster.network.lacks_hellos = lacks_hellos;
-        if !lacks_hellos {
-            let interface = InterfaceChoice::CanReach(routed_target(CLUSTER));
-            cluster.edit(1, |site| edit_eip(site, |eip| eip.interface = interface));
-        }
-        cluster.run(10_000);
+fn vip_stays_without_hellos() {
+    let mut cluster = Cluster::new(3, 1, 1, Bug::None);
+    cluster.network.lacks_hellos = true;
+    cluster.run(10_000);
 
-        cluster.fault(Fault::ProxyTable(owner(&cluster), false));
+    cluster.fault(Fault::ProxyTable(owner(&cluster), false));
 
-        assert_nothing_moves(&mut cluster, 90_000);
-    }
+    assert_nothing_moves(&mut cluster, 90_000);
 }

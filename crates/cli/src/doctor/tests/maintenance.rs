@@ -46,7 +46,12 @@ fn lose_proxy_rules(facts: &mut ClusterFacts, node: &str) {
 
 #[test]
 fn address_that_can_move_needs_the_annotation_and_then_a_wait() {
-    for patch in [json!({}), json!({"Eip lan": {"spec": {"interface": "can_reach:192.0.2.254"}}})] {
+    let with_route = json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.2/24"], "canReach": ["8.8.8.8"]}]);
+    for patch in [
+        json!({}),
+        json!({"Eip lan": {"spec": {"interface": "can_reach:192.0.2.254"}}}),
+        json!({"Eip lan": {"spec": {"interface": "can_reach:8.8.8.8"}}, "Speaker n1": {"status": {"interfaces": with_route}}}),
+    ] {
         assert_advice(&with_owner(&cordoned(), &patch), &[ANNOTATE]);
         assert_advice(&with_owner(&annotated(), &patch), &["wait until"]);
     }
@@ -61,7 +66,7 @@ fn address_that_a_drain_does_not_move_has_its_cause_and_its_effect() {
         (eip(json!({"nodeSelector": {"matchLabels": {"edge": "yes"}}})), "n1: the nodeSelector", DOWN),
         (json!({"Speaker n1": {"status": {"ready": false}}}), "n1: this node's report", DOWN),
         (json!({"Speaker n1": {"status": {"interfaces": other_lan}}}), "n1: it has no working interface", DOWN),
-        (eip(json!({"interface": "can_reach:8.8.8.8"})), "behind a router", AT_STOP),
+        (eip(json!({"interface": "can_reach:8.8.8.8"})), "n1: it has no working interface", DOWN),
         (json!({"Node n1": annotated()}), "is drained", AT_STOP),
     ] {
         for owner in [cordoned(), annotated()] {

@@ -57,7 +57,7 @@ pub(crate) fn gateway(lan: Lan) -> IpAddr {
     [[10, 254, 0, 1], [192, 168, 0, 254]][lan].into()
 }
 
-/// A target for `can_reach` behind the gateway of this LAN. No speaker knows the routes of other nodes to it.
+/// A target for `can_reach` behind the gateway of this LAN.
 pub(crate) fn routed_target(lan: Lan) -> IpAddr {
     [[198, 51, 100, 1], [203, 0, 113, 1]][lan].into()
 }
