@@ -43,7 +43,7 @@ enum Rule {
     Drain,
     /// The node has no label that excludes it from load balancing. Only for `Memory::excluded_vips`.
     Label,
-    /// The node's link to the LAN of the vip loses no frames.
+    /// The node's link to the LAN of the vip loses no frames. A weaker form, that it is not lossy, comes before `Drain`.
     Link,
     /// The node is healthy. Only if the kubelet and the kube-proxy of the owner have stopped.
     Proxy,
@@ -377,9 +377,9 @@ impl<'a> Judge<'a> {
     }
 }
 
-/// First the nodes with a good link, then those that are not lossy. An owner gives way only if it is lossy, and only to
+/// The nodes with a good link, and those that are not lossy. An owner gives way only if it is lossy, and only to
 /// a good link. So nothing moves if all nodes lose frames, although they find that at different times.
-fn link_preferences(links: &Links, owner: Option<usize>) -> [NodeSet; 2] {
+fn link_preferences(links: &Links, owner: Option<usize>) -> (NodeSet, NodeSet) {
     let (mut best, mut better) = (links.good.clone(), links.not_lossy.clone());
     if let Some(owner) = owner {
         better.insert(owner);
@@ -387,7 +387,7 @@ fn link_preferences(links: &Links, owner: Option<usize>) -> [NodeSet; 2] {
             best.insert(owner);
         }
     }
-    [best, better]
+    (best, better)
 }
 
 /// The rules of one Eip, evaluated for all candidates. Those about interfaces are empty for BGP.
@@ -481,10 +481,11 @@ impl<'a> EipRules<'a> {
             preferred.push(candidates.connected.clone());
         }
         preferred.extend(self.with_proxy_rules(candidates, vip.address, owner).cloned());
+        let (good, not_lossy) =
+            self.links_for(candidates, vip.address).map(|links| link_preferences(links, owner)).unzip();
+        preferred.extend(not_lossy);
         preferred.push(candidates.not_drained.clone());
-        if let Some(links) = self.links_for(candidates, vip.address) {
-            preferred.extend(link_preferences(links, owner));
-        }
+        preferred.extend(good);
         Choices { able: self.able_nodes(candidates, vip.address), preferred }
     }
 
@@ -530,13 +531,15 @@ impl<'a> EipRules<'a> {
         if let Some(nodes) = self.with_proxy_rules(candidates, vip.address, owner) {
             rules.push((Rule::ProxyRules, Cow::Borrowed(nodes)));
         }
+        // A node that is not heard counts as lossy. It would never take an offer, so it ranks below a drained node.
+        let links = self.links_for(candidates, vip.address).map(|links| link_preferences(links, owner));
+        let (good, not_lossy) = links.unzip();
+        rules.extend(not_lossy.map(|nodes| (Rule::Link, Cow::Owned(nodes))));
         rules.push((Rule::Drain, Cow::Borrowed(&candidates.not_drained)));
         if candidates.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
         }
-        if let Some(links) = self.links_for(candidates, vip.address) {
-            rules.extend(link_preferences(links, owner).map(|nodes| (Rule::Link, Cow::Owned(nodes))));
-        }
+        rules.extend(good.map(|nodes| (Rule::Link, Cow::Owned(nodes))));
 
         // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer
         // ready.
