@@ -17,7 +17,7 @@ pub(super) enum Presence {
     /// The speaker sends hellos in a common subnet.
     Sending,
     /// This interface has no subnet, and the speaker sends hellos on an interface of the same name. That is only a sign
-    /// of a common LAN, so it may cause a warning or stop the refresh, but must never change an owner.
+    /// of a common LAN, so this node expects the speaker, but Kubernetes decides whether it is alive.
     SendingOnSameName,
 }
 
@@ -38,11 +38,6 @@ impl Presence {
         } else {
             None
         }
-    }
-
-    /// True if a common subnet shows that the node is on this LAN.
-    pub(super) fn is_in_subnet(self) -> bool {
-        self != Self::SendingOnSameName
     }
 
     /// True if the speaker is known to take part in this LAN, so its hellos decide whether it is alive.

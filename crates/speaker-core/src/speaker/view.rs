@@ -9,6 +9,7 @@ use ironlb_model::{Health, InterfaceName, Interfaces, LinkQuality, NodeName, Pre
 use ironlb_nftables_rules::{Incarnations, LostNodes};
 
 use super::Speaker;
+use super::presence::Presence;
 use crate::LocalFacts;
 
 impl Speaker {
@@ -168,14 +169,14 @@ impl Speaker {
     fn expected_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> Vec<Expected> {
         let own = self.subnets(interface);
         let mut expected = Vec::new();
-        for (other, presence) in self.speakers_on(interface, snapshot).filter(|(_, presence)| presence.is_in_subnet()) {
+        for (other, presence) in self.speakers_on(interface, snapshot) {
             let mut prefixes = other.interfaces.iter().flat_map(|interface| &interface.prefixes);
             expected.push(Expected {
                 node: other.node.clone(),
                 address: prefixes.find(|prefix| own.contains(&prefix.trunc())).map(Prefix::addr),
                 is_alive: snapshot.is_electable(&other.node),
                 has_key: other.key_id.as_ref().is_some_and(|id| self.keys.has(id)),
-                takes_part: presence.takes_part(),
+                takes_part: presence != Presence::OnlyInSubnet,
             });
         }
         expected
