@@ -19,17 +19,19 @@ const QUIET_AFTER: Duration = Duration::from_millis(400);
 pub(crate) struct Hearing {
     /// The last frame of any host, or the last [`Hearing::restart_silence`].
     heard_at: AwakeTime,
-    /// The last probe of [`Hearing::search_hosts`] or [`Hearing::probe_if_quiet`].
+    /// The last probe that this type has sent.
     probed_at: AwakeTime,
     /// The number of probes of [`Hearing::search_hosts`] since the last frame.
     unanswered: u8,
+    /// The same together with those of [`Hearing::probe_while_alone`].
+    all_unanswered: u8,
 }
 
 impl Hearing {
     /// Notes that a host has sent any frame.
     pub(crate) fn hear(&mut self, now: AwakeTime) {
         self.heard_at = now;
-        self.unanswered = 0;
+        (self.unanswered, self.all_unanswered) = (0, 0);
     }
 
     /// Counts the silence of the LAN from now on. Unlike a frame, this answers no probe.
@@ -56,12 +58,29 @@ impl Hearing {
             return;
         }
 
-        self.probed_at = now;
         self.unanswered = self.unanswered.saturating_add(1);
         prober.broadcast(nodes, ProbeKind::Node);
-        prober.broadcast(gateways.iter().copied(), ProbeKind::Link);
+        self.probe_gateways(gateways, prober);
         // A client may be the only other host.
         prober.listen_for_clients();
+    }
+
+    /// Probes the gateways for a speaker that expects no other one. It may not know of one that has started.
+    pub(crate) fn probe_while_alone(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) {
+        // A node that is expected later may answer, although the gateways do not.
+        self.unanswered = 0;
+        // A gateway may be silent for good, so only the first series is fast.
+        let is_in_series = (1..=PROBES_IN_A_SERIES).contains(&self.all_unanswered);
+        let interval = if is_in_series { HOST_PROBE_INTERVAL } else { IDLE_HOST_PROBE_INTERVAL };
+        if !gateways.is_empty() && prober.now() >= self.probed_at.max(self.heard_at) + interval {
+            self.probe_gateways(gateways, prober);
+        }
+    }
+
+    fn probe_gateways(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) {
+        self.probed_at = prober.now();
+        self.all_unanswered = self.all_unanswered.saturating_add(1);
+        prober.broadcast(gateways.iter().copied(), ProbeKind::Link);
     }
 
     fn search_interval(self, now: AwakeTime, is_urgent: bool) -> Duration {
@@ -80,6 +99,11 @@ impl Hearing {
     /// True if a whole series of [`Hearing::search_hosts`] got no answer. The newest probe may still get one.
     pub(crate) fn finds_no_host(self) -> bool {
         self.unanswered > PROBES_IN_A_SERIES
+    }
+
+    /// Like [`Hearing::finds_no_host`], but the probes of a speaker that is alone count too.
+    pub(crate) fn gets_no_answer(self) -> bool {
+        self.all_unanswered > PROBES_IN_A_SERIES
     }
 
     /// Probes the gateways and a silent node if no frame arrives. Without their answers, this node would count as deaf.

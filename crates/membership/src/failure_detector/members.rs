@@ -318,6 +318,8 @@ impl Members {
             let nodes: Vec<_> = self.expected_alive().filter_map(|other| other.address).take(PROBED_NODES).collect();
             let is_urgent = has_waiting_vips || self.is_searching();
             self.hearing.search_hosts(gateways, nodes, is_urgent, prober);
+        } else if self.is_alone() {
+            self.hearing.probe_while_alone(gateways, prober);
         }
     }
 
@@ -446,12 +448,17 @@ impl Members {
         expected > self.all.len() || self.all.values().any(is_missing)
     }
 
-    /// Two watched nodes, for the test of this node's link.
-    pub(crate) fn nodes_to_probe(&self) -> Option<[(IpAddr, MacAddr); 2]> {
+    /// Up to two watched nodes, for the test of this node's link.
+    pub(crate) fn nodes_to_probe(&self) -> Vec<(IpAddr, MacAddr)> {
         let mut nodes = self.watched().filter(|member| member.is_alive() && !member.addresses().is_empty());
-        let first = nodes.next()?;
-        let second = nodes.find(|member| member.node() != first.node())?;
-        Some([(*first.addresses().first()?, first.mac()), (*second.addresses().first()?, second.mac())])
+        let first = nodes.next();
+        let second = nodes.find(|member| Some(member.node()) != first.map(Member::node));
+        first.into_iter().chain(second).filter_map(|node| Some((*node.addresses().first()?, node.mac()))).collect()
+    }
+
+    /// True if no speaker is alive except that of `node`.
+    pub(crate) fn is_only_other(&self, node: &NodeName) -> bool {
+        self.all.values().all(|member| !member.is_alive() || member.node() == node)
     }
 
     pub(crate) fn is_watched_with_good_link(&self, id: MemberId) -> bool {
@@ -460,7 +467,7 @@ impl Members {
 
     /// True if frames were lost recently, and only one other node is alive.
     pub(crate) fn is_single_witness_in_doubt(&self) -> bool {
-        self.awake < self.loses_frames_until && self.watched().next().is_some() && self.nodes_to_probe().is_none()
+        self.awake < self.loses_frames_until && self.watched().next().is_some() && self.nodes_to_probe().len() < 2
     }
 
     /// True if the speaker is watched, and this node misses its hellos.
@@ -503,7 +510,12 @@ impl Members {
 
     /// True if other speakers should be on this LAN, and none is alive.
     fn misses_all(&self) -> bool {
-        self.all.values().all(|member| !member.is_alive()) && self.expected_alive().next().is_some()
+        self.is_alone() && self.expected_alive().next().is_some()
+    }
+
+    /// True if no other speaker is alive.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.all.values().all(|member| !member.is_alive())
     }
 
     pub(crate) fn hearing(&self) -> Hearing {

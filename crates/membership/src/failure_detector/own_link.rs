@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use ironlb_model::{FrameKind, HostFrame, LinkQuality, MacAddr};
 
-use crate::failure_detector::hearing::Hearing;
 use crate::failure_detector::members::Members;
 use crate::prober::{LINK_PROBE_INTERVAL, Prober};
 use crate::timing::AwakeTime;
@@ -96,14 +95,15 @@ pub(crate) struct OwnLink {
 impl OwnLink {
     /// The hellos of this speaker were late, or it says that those of this node are.
     ///
-    /// A test starts only if two different nodes were late, because one late node may have a bad link itself.
-    pub(crate) fn note_late_hellos(&mut self, speaker: MemberId, now: AwakeTime) {
+    /// A test starts only if two different nodes were late, because one late node may have a bad link itself. The only
+    /// other node is enough, because then just one further node tests its link.
+    pub(crate) fn note_late_hellos(&mut self, speaker: MemberId, is_only_other: bool, now: AwakeTime) {
         if let Some((node, at)) = self.late.replace((speaker.node, now))
             && node != speaker.node
         {
             self.other_late_at = Some(at);
         }
-        if self.other_late_at.is_some_and(|at| now < at + LATE_HELLO_WINDOW) {
+        if is_only_other || self.other_late_at.is_some_and(|at| now < at + LATE_HELLO_WINDOW) {
             self.test_until(now + TEST_DURATION);
         }
     }
@@ -145,9 +145,9 @@ impl OwnLink {
             self.test_until(now + LINK_PROBE_INTERVAL);
         }
         if now >= self.next_probe_at {
-            self.count_missing_answer(now, members.hearing());
+            self.count_missing_answer(members, gateway, now);
             if self.is_testing(now) {
-                self.step(members.nodes_to_probe(), gateway, prober);
+                self.step(members, gateway, prober);
             } else {
                 self.answers = 0;
             }
@@ -155,23 +155,38 @@ impl OwnLink {
         before != (self.quality(members), self.is_lossy())
     }
 
-    fn count_missing_answer(&mut self, now: AwakeTime, hearing: Hearing) {
-        let Some(host) = self.awaited.take().and_then(|address| self.hosts.get_mut(&address)) else { return };
-        self.answers = 0;
-        self.missed_at = Some(now);
+    fn count_missing_answer(&mut self, members: &Members, gateway: Option<IpAddr>, now: AwakeTime) {
+        let Some(address) = self.awaited.take() else { return };
+        // The only other node may be dying. That must not delay the proof which this node needs to replace it.
+        if Some(address) == gateway || members.nodes_to_probe().len() == 2 {
+            self.answers = 0;
+            self.missed_at = Some(now);
+        }
         // Without any frame, the link or the switch is down. Other rules handle that.
-        if hearing.heard_at() > host.probed_at {
+        if let Some(host) = self.hosts.get_mut(&address).filter(|host| members.hearing().heard_at() > host.probed_at) {
             host.record(true);
         }
     }
 
+    /// True if the hosts that this node can probe show whose link loses frames.
+    fn can_judge(&self, members: &Members, gateway: Option<IpAddr>, now: AwakeTime) -> bool {
+        let has_gateway = gateway.is_some_and(|address| self.host(address).mac.is_some());
+        match members.nodes_to_probe().len() {
+            // A gateway may limit its answers, so it never decides alone. Late hellos stand for the missed probes of
+            // nodes that have no address.
+            0 => has_gateway && !members.is_alone() && self.late.is_some_and(|(_, at)| now < at + LATE_HELLO_WINDOW),
+            1 => has_gateway,
+            _ => true,
+        }
+    }
+
     /// Judges the link, and probes the host that has waited longest.
-    fn step(&mut self, nodes: Option<[(IpAddr, MacAddr); 2]>, gateway: Option<IpAddr>, prober: &mut Prober) {
+    fn step(&mut self, members: &Members, gateway: Option<IpAddr>, prober: &mut Prober) {
         let now = prober.now();
         self.hosts.retain(|_, host| now < host.probed_at + RESULT_LIFETIME);
-        let gateway = gateway.map(|address| (address, self.host(address).mac.unwrap_or(MacAddr::BROADCAST)));
-        let targets: Vec<(IpAddr, MacAddr)> = nodes.into_iter().flatten().chain(gateway).collect();
-        if nodes.is_some() {
+        let mut targets = members.nodes_to_probe();
+        targets.extend(gateway.map(|address| (address, self.host(address).mac.unwrap_or(MacAddr::BROADCAST))));
+        if self.can_judge(members, gateway, now) {
             self.judge(&targets.iter().map(|(address, _)| self.host(*address)).collect::<Vec<_>>(), now);
         }
 

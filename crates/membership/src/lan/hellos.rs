@@ -49,7 +49,7 @@ impl Lan {
         let mut kinds = hello.observations_about(self.members.own_id()).map(|observation| observation.kind);
         let misses_this_node = kinds.any(|kind| matches!(kind, ObservationKind::Late | ObservationKind::Missing));
         if was_late || misses_this_node {
-            self.own_link.note_late_hellos(member, self.members.awake());
+            self.own_link.note_late_hellos(member, self.members.is_only_other(&hello.node), self.members.awake());
         }
         if had_good_link && hello.link != LinkQuality::Good {
             self.own_link.note_bad_link(self.members.awake());
@@ -193,7 +193,8 @@ impl Lan {
         } else if !self.claimer.has_election() && !self.owners.has_ever_claimed() {
             // This state shows no claims. A speaker that has adopted claims must show which of them it still has.
             State::Starting
-        } else if self.is_deaf() {
+        } else if self.is_deaf() || self.members.hearing().gets_no_answer() {
+            // A speaker that expects no other one keeps answering. The state only lets a new speaker replace it.
             State::Deaf
         } else {
             State::Ready
