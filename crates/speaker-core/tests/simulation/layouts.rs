@@ -6,8 +6,10 @@ use std::collections::BTreeSet;
 use ironlb_model::{InterfaceChoice, LanReport, NodeName, TrafficPolicy};
 
 use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault, routed_target};
+use crate::network::GATEWAY;
 use crate::refresh::{CORRECTED, on_second_lan, refreshing_nodes};
-use crate::{WIRE, judge, measure, site};
+use crate::traffic::Kind;
+use crate::{WIRE, has_one_owner_each, judge, measure, nothing_moved, site, started_with};
 
 /// One `Local` Service, whose only pod is on node 0.
 fn with_local_service(nodes: u32, seed: u64) -> Cluster {
@@ -195,6 +197,68 @@ fn report_names_the_unheard_speakers_on_a_lan_without_a_subnet() {
 
     assert_eq!(front_report(&cluster, 0).missing, names(&[1, 2]));
     assert_eq!(front_report(&cluster, 0).missing_count, 2);
+}
+
+#[test]
+fn each_vip_has_one_owner_on_a_lan_without_a_subnet_that_drops_hellos() {
+    let mut cluster = on_second_lan(3);
+    cluster.has_front_subnet = false;
+    cluster.front.lacks_hellos = true;
+
+    cluster.run(30_000);
+
+    assert!(has_one_owner_each(&cluster), "{:?}", cluster.owners());
+}
+
+/// The gateway answers no probe.
+fn alone_with_silent_gateway() -> Cluster {
+    let mut cluster = Cluster::new(1, 3, 1, Bug::None);
+    cluster.network.set_loss(GATEWAY, 1000, 0);
+    cluster.run(30_000);
+    measure(&mut cluster);
+    cluster
+}
+
+#[test]
+fn single_node_with_a_silent_gateway_keeps_serving_after_an_upgrade_and_a_crash() {
+    let mut cluster = alone_with_silent_gateway();
+
+    cluster.fault(Fault::Start(0));
+    cluster.run(30_000);
+    judge(&mut cluster, WIRE, WIRE).unwrap();
+
+    cluster.fault(Fault::Crash(cluster.running(0)[0], 100));
+    cluster.run(30_000);
+    judge(&mut cluster, 1500.0, WIRE).unwrap();
+}
+
+#[test]
+fn single_node_probes_its_silent_gateway_six_times_a_minute() {
+    let mut cluster = alone_with_silent_gateway();
+
+    cluster.run(60_000);
+
+    let probes = cluster.traffic.0.iter().filter(|frame| frame.kind == Kind::Arp).count();
+    assert!((5..=6).contains(&probes), "{probes} probes");
+}
+
+#[test]
+fn second_speaker_takes_no_vip_from_a_node_with_a_silent_gateway() {
+    for lacks_hellos in [false, true] {
+        let mut cluster = started_with(2, 6, 1, Bug::None);
+        cluster.network.set_loss(GATEWAY, 1000, 0);
+        cluster.fault(Fault::Terminate(1));
+        cluster.run(120_000);
+        let before = cluster.owners();
+        measure(&mut cluster);
+
+        cluster.network.lacks_hellos = lacks_hellos;
+        cluster.fault(Fault::Start(1));
+        cluster.run(20_000);
+
+        nothing_moved(&cluster, &before).unwrap();
+        judge(&mut cluster, 0.0, 0.0).unwrap();
+    }
 }
 
 /// For the controller, `unexpected` is the only sign that such interfaces are on one LAN.

@@ -7,6 +7,7 @@ use ironlb_model::{Selector, TrafficPolicy};
 use ironlb_speaker_core::MissingHellos;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
+use crate::network::GATEWAY;
 use crate::traffic::{ARP_LIMIT, Kind};
 use crate::{
     FAILOVER, FIRST_HELLO, Verdict, WIRE, fail, judge, measure, nothing_moved, only_its_vips_moved, owner, site,
@@ -155,6 +156,72 @@ pub(crate) fn frame_before_a_death(seed: u64, bug: Bug) -> Verdict {
     cluster.fault(Fault::Power(node, false));
     cluster.run(3000);
     judge(&mut cluster, FAILOVER, WIRE)
+}
+
+/// Two nodes that both own vips. The gateway ignores this many of a thousand probes.
+fn two_owners(seed: u64, ignored: u64) -> Cluster {
+    let mut cluster = started_with(2, 6, seed, Bug::None);
+    cluster.network.set_loss(GATEWAY, ignored, 0);
+    cluster.edit(1, |objects| {
+        (0..2).for_each(|n| site::edit_node(objects, n, |node| node.takes = [site::vip(n)].into()));
+    });
+    cluster.run(4000);
+    cluster.edit(1, |objects| (0..2).for_each(|n| site::edit_node(objects, n, |node| node.takes.clear())));
+    cluster.run(1000);
+    assert!(owns_any(&cluster, 0) && owns_any(&cluster, 1));
+    measure(&mut cluster);
+    cluster
+}
+
+#[test]
+fn vips_leave_the_lossy_one_of_two_nodes() {
+    for (seed, (sent, received)) in (0..20).zip([(300, 300), (500, 500), (800, 800), (400, 0), (0, 400)].repeat(4)) {
+        let mut cluster = two_owners(seed, 0);
+
+        cluster.network.set_loss(0, sent, received);
+        cluster.run(30_000);
+
+        assert!(!owns_any(&cluster, 0), "seed {seed}");
+        assert_eq!(self_blamed(&cluster), [0].into(), "seed {seed}");
+    }
+}
+
+/// Each node sees the same losses, and only the gateway could show whose link causes them.
+#[test]
+fn none_of_two_nodes_blames_its_link_if_the_gateway_never_answers() {
+    let mut cluster = two_owners(1, 1000);
+
+    cluster.fault(Fault::Loss(0, CLUSTER, 300));
+    cluster.run(90_000);
+
+    assert_eq!(self_blamed(&cluster), [].into());
+}
+
+#[test]
+fn no_vip_leaves_a_good_link_if_the_gateway_limits_arp() {
+    let faults = [Fault::Starve(1, true), Fault::Loss(1, CLUSTER, 100), Fault::Loss(1, CLUSTER, 300)];
+    for (seed, fault) in (0..12).zip(faults.iter().cycle()) {
+        let mut cluster = two_owners(seed, 700);
+
+        cluster.fault(fault.clone());
+        cluster.run(180_000);
+
+        assert!(!cluster.offered.contains(&0), "seed {seed}, {fault:?}");
+    }
+}
+
+#[test]
+fn none_of_two_nodes_hands_over_if_both_links_are_lossy() {
+    for (seed, loss) in (0..20).zip([30, 50, 100, 150, 300].repeat(4)) {
+        let mut cluster = two_owners(seed, 0);
+
+        for (loss, millis) in [(loss, 90_000), (0, 70_000)] {
+            cluster.all().for_each(|node| cluster.fault(Fault::Loss(node, CLUSTER, loss)));
+            cluster.run(millis);
+        }
+
+        assert_eq!(cluster.offered, [].into(), "seed {seed}, a loss of {loss}");
+    }
 }
 
 #[test]

@@ -38,9 +38,6 @@ const TABLE_MISSED: u64 = 75_000;
 /// A route stays for a terminating pod.
 const KEPT_ROUTE: u64 = 60_000;
 
-/// Without a subnet, a new speaker misses no other one and broadcasts only every 5 s. A lossy link drops most of that.
-const NOT_SEARCHED: u64 = 120_000;
-
 /// A link counts as good again.
 pub(crate) const DOUBTFUL: u64 = 150_000;
 
@@ -254,12 +251,6 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let owners = owners_for_clients(cluster, vip);
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
-        // A limit of `docs/design/combined-failures.md`: this owner never notices its fault, and keeps the vip.
-        let has_deaf_owner = cluster.answering(lan, vip).any(|node| past.deaf_while_alone == Some(node));
-        let witnesses = cluster.all().filter(|node| is_healthy(cluster, *node, lan)).count();
-        if lan == FRONT && !cluster.has_front_subnet && has_deaf_owner && witnesses == 1 {
-            return None;
-        }
         let has_old_objects = cluster.all().any(is_behind);
         let unheard = if later_service(cluster, vip).is_some() { UNHEARD_AND_SHARED } else { UNHEARD };
         let had_mute_node = past.since_mute_node[lan].is_some_and(|since| since < unheard);
@@ -298,16 +289,13 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     failing.find_map(|node| Some((format!("n{node} answers and does not serve{cause}"), limit(node)?)))
 }
 
-/// Layer 2: the only node with a lossy link does not answer, if it has two other nodes to probe.
+/// Layer 2: the only node with a lossy link does not answer.
 fn on_good_link(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let lan = lan_of(vip);
     let owner = cluster.answering(lan, vip).find(|node| cluster.lan(lan).is_lossy(*node))?;
-    let healthy = cluster.all().filter(|node| is_healthy(cluster, *node, lan)).count();
-    let can_judge = past.bad_links == 1 && healthy >= 2 && has_speaker(cluster, owner) && !past.had_old_objects;
-    let has_addresses_to_probe = lan == CLUSTER || cluster.has_front_subnet || cluster.has_front_link_local;
+    let can_judge = past.bad_links == 1 && has_speaker(cluster, owner) && !past.had_old_objects;
     // A lost table counts more than a lossy link.
-    let may_stay = past.had_lost_table || !has_addresses_to_probe;
-    (can_judge && !may_stay && is_servable(cluster, vip, |_| lan, false))
+    (can_judge && !past.had_lost_table && is_servable(cluster, vip, |_| lan, false))
         .then(|| (format!("n{owner} is lossy and answers"), LOSSY))
 }
 
@@ -319,9 +307,7 @@ fn single(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     let elsewhere = cluster.answering(if lan == FRONT { CLUSTER } else { FRONT }, vip).next();
     let elsewhere = elsewhere.map(|node| (format!("n{node} answers on the other LAN"), AT_ONCE));
     let lossy = owners.iter().filter(|node| cluster.lan(lan).is_lossy(**node)).count();
-    let limit = if lossy > 0 && lan == FRONT && !cluster.has_front_subnet {
-        NOT_SEARCHED
-    } else if lossy == owners.len() {
+    let limit = if lossy == owners.len() {
         // Between two lossy links, up to 96 of 100 hellos get lost.
         LOSSY
     } else {

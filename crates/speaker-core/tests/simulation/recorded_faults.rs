@@ -12,6 +12,7 @@ use crate::cluster::Fault::{
     self, Allocate, ApiServer, Cable, ControlPlane, MovePods, Path, Port, Power, ReplacePods, Share, Start, Terminate,
 };
 use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Lan, gateway};
+use crate::promise::owners_for_clients;
 use crate::random_faults::{Run, add_router};
 use crate::site::{eip, ip, site};
 
@@ -49,7 +50,7 @@ fn with_two_lans(nodes: u32, seed: u64, eips: &[Eip], services: &[Fault]) -> Clu
     cluster
 }
 
-/// Panics if a breach of the promise (`promise.rs`) lasts for too long.
+/// Panics if an outage breaks the promise (`recovery.rs`), or exceeds its shorter time (`promise.rs`).
 fn assert_promise_holds(cluster: impl Fn(u64) -> Cluster, steps: &[Step]) {
     for seed in SEEDS {
         let mut run = Run::new(cluster(seed));
@@ -399,39 +400,63 @@ fn without_subnet(nodes: u32, seed: u64, has_link_local: bool) -> Cluster {
     cluster
 }
 
-/// A node tests its link with probes for the addresses of other nodes. If the other nodes have no address, the vip
-/// may stay on the lossy link.
+/// A node tests its link with probes for the gateway, and for the other nodes if they have an address.
 #[test]
-fn a_vip_must_leave_a_lossy_link_if_the_nodes_have_addresses_to_probe() {
-    for has_link_local in [true, false] {
+fn a_vip_leaves_a_lossy_link_on_a_lan_without_a_subnet() {
+    for (nodes, has_link_local) in [(2, true), (2, false), (3, true), (3, false)] {
         // Any node may be elected, so the test runs once for each node.
-        for node in 0..3 {
+        for node in 0..nodes {
             let steps = [Settle(10_000), Inject(Fault::Loss(node, FRONT, 300)), Settle(35_000)];
 
-            assert_promise_holds(|seed| without_subnet(3, seed, has_link_local), &steps);
+            assert_promise_holds(|seed| without_subnet(nodes, seed, has_link_local), &steps);
         }
     }
 }
 
-/// Without a subnet, n0 does not know that n1 is on its LAN. So n0 does not notice that it cannot receive, and keeps
-/// its claim until someone fixes or disconnects its link.
+/// n0 stops receiving while it is alone, so it never hears n1.
+///
+/// The bug: a speaker tested its hearing only if a report showed another one in its subnet.
 #[test]
-fn a_vip_without_a_subnet_is_answered_again_when_the_faulty_link_is_fixed_or_disconnected() {
-    let port = |receives| Port { node: 0, lan: FRONT, sends: true, receives };
-    for fix in [port(true), Cable(0, FRONT, false)] {
+fn a_deaf_owner_that_was_alone_is_replaced_without_a_subnet_or_without_the_api_server() {
+    for (has_subnet, has_api_server) in [(false, true), (true, false)] {
         let steps = [
             Settle(10_000),
             Inject(Power(1, false)),
             Settle(60_000),
-            Inject(port(false)),
+            Inject(ApiServer(0, has_api_server)),
+            Inject(Port { node: 0, lan: FRONT, sends: true, receives: false }),
             Wait(13_000),
             Inject(Power(1, true)),
-            Settle(30_000),
-            Inject(fix),
-            Settle(10_000),
+            Settle(70_000),
         ];
+        let cluster = |seed| {
+            let mut cluster = without_subnet(2, seed, true);
+            cluster.has_front_subnet = has_subnet;
+            cluster
+        };
 
-        assert_promise_holds(|seed| without_subnet(2, seed, true), &steps);
+        assert_promise_holds(cluster, &steps);
+    }
+}
+
+/// n1 is drained, and n2 stays a candidate although its client port is dead. Then the owner n0 cannot reach the pod.
+///
+/// The bug: n0 kept offering the vip to n2, and a drained node takes no offer.
+#[test]
+fn a_drained_node_takes_a_vip_that_only_an_unheard_node_could_take_too() {
+    let vip = ip("192.168.9.0");
+    let eips = [eip("cluster", "10.0.0.0/30"), eip("front", "192.168.9.0/30")];
+    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![1])];
+
+    for seed in SEEDS {
+        let mut cluster = with_two_lans(3, seed, &eips, &services);
+        for fault in [Fault::Drain(1, true), dead_port(2, FRONT), Cable(0, CLUSTER, false)] {
+            cluster.run(10_000);
+            cluster.fault(fault);
+        }
+        cluster.run(10_000);
+
+        assert_eq!(owners_for_clients(&cluster, vip), [1], "seed {seed}");
     }
 }
 
