@@ -273,7 +273,9 @@ impl Lan {
         if !self.link.is_up || self.now < self.listens_until {
             return None;
         }
-        self.sender.valid_until()
+        let until = self.sender.valid_until()?;
+        debug_assert!(until < self.now + self.members.timing().silence_timeout(), "answers outlast a failover");
+        Some(until)
     }
 
     /// The epoch of each claim of this node. None while it hears no host, because other nodes take its vips then.

@@ -26,7 +26,7 @@
 //! | `failure_detector/hearing.rs` | whether this node hears any host |
 //! | `prober.rs` | how many ARP or NDP probes are sent, and which answers count |
 //!
-//! Invariants:
+//! Invariants, of which a debug build asserts the cheap ones:
 //! - a node answers only for a short time after its own last hello, which is less than other nodes wait before they
 //!   take its vips;
 //! - of several claims on a vip, exactly one wins ([`wins`]), and a speaker that hears a better valid claim stops at once;

@@ -228,6 +228,7 @@ impl Member {
         self.health = hello.health;
         self.link = hello.link;
         let timing = Timing { interval: hello.interval, multiplier: hello.multiplier }.within_limits();
+        debug_assert!(timing.tolerated_silence().as_secs() < 30, "one hello keeps its sender alive for too long");
         self.liveness.hear_hello(receiver.awake, timing, receiver.timing);
         if !hello.is_broadcast {
             self.liveness.hear_unicast();

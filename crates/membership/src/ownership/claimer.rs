@@ -169,6 +169,7 @@ impl Claimer {
                 }
             }
 
+            debug_assert!(self.conflicts.hosts().all(|(used, _)| used != vip), "another host uses {vip}");
             self.free.remove(&vip);
             let (epoch, cause) = owners.prepare_claim(vip);
             outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since: now - free_for }));

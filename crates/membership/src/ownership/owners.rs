@@ -209,6 +209,12 @@ impl Owners {
     pub(crate) fn compare(&mut self, members: &Members, outputs: &mut VecDeque<Output>) {
         self.find_other_owners(members);
         self.resolve_contested_claims(members, outputs);
+        debug_assert!(self.own.claims().all(|(vip, claim)| !self.is_beaten(vip, claim)), "a better claim is ignored");
+    }
+
+    /// True if another node has a better claim on the vip than this one.
+    fn is_beaten(&self, vip: IpAddr, own: Claim) -> bool {
+        self.others.get(&vip).is_some_and(|(epoch, node)| wins(vip, (*epoch, node), (own.epoch, &self.node)))
     }
 
     /// Finds the best claim of the other speakers on each vip, and why a vip has lost its owner.
@@ -236,7 +242,7 @@ impl Owners {
         for (vip, claim) in self.own.claims() {
             let was_contested = self.contested.contains_key(&vip);
             match self.others.get(&vip) {
-                Some((epoch, node)) if wins(vip, (*epoch, node), (claim.epoch, &self.node)) => lost.push(vip),
+                Some(_) if self.is_beaten(vip, claim) => lost.push(vip),
                 Some(_) if !was_contested => {
                     self.contested.insert(vip, members.awake());
                     defended.insert(vip);
