@@ -231,10 +231,20 @@ fuzz: prerequisites-fuzz ## fuzz BGP, BFD, ARP and NDP; FUZZ_SECONDS=60 for each
 # How often `make soak` repeats the lab, the other routers and the scenarios. 3 runs take about 5 hours on two cores. `make compare` reads it too.
 RUNS ?= 3
 
+# The seeds below 1,000 are those of a release.
+FIRST ?= 0
+COUNT ?= 1000
+
+.PHONY: histories
+histories: prerequisites-build ## simulate random faults on all cores; FIRST=0 is the first seed, and COUNT=1000 their number
+	@IRONLB_HISTORY=$(FIRST) IRONLB_HISTORIES=$(COUNT) $(PART) 'histories of faults, $(COUNT) seeds from $(FIRST)' \
+	    cargo test --locked --workspace --test simulation do_not_break
+
 .PHONY: soak
 soak: NEW_SEED := $(shell date +%s)
 soak: prerequisites prerequisites-rest lab-bin monitoring-bin lab-images ## repeated and larger tests, for hours; RUNS=1 is shorter
 	@$(MAKE) fuzz FUZZ_SECONDS=600
+	@$(MAKE) histories FIRST=$(NEW_SEED)00000 COUNT=20000
 	@IRONLB_SOAK=1 PROPTEST_CASES=20000 PROPTEST_RNG_SEED=$(NEW_SEED) $(PART) 'property tests, searches and simulations, many cases, seed $(NEW_SEED)' \
 	    scripts/cargo-test.sh --config profile.dev.opt-level=2 --lib --bins --test '*' --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
 	@for run in $$(seq $(RUNS)); do \

@@ -40,6 +40,17 @@ jobs:
           name: fuzz-inputs
           path: fuzz/artifacts
 
+  histories:
+    name: New histories in the simulation
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      # MAINTAINING.md says what a failure means.
+      - run: make toolchain histories "FIRST=${GITHUB_RUN_ID}00000" COUNT=10000
+
   chaos:
     name: Random faults
     runs-on: ubuntu-24.04
