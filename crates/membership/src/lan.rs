@@ -293,6 +293,12 @@ impl Lan {
         self.members.deafness().is_some()
     }
 
+    /// True if the interface has a carrier, and this node is not deaf.
+    #[must_use]
+    pub fn receives(&self) -> bool {
+        self.link.is_up && !self.is_deaf()
+    }
+
     /// The other node that answers for the vip: it owns or offers the vip.
     #[must_use]
     pub fn other_responder(&self, vip: IpAddr) -> Option<&NodeName> {

@@ -87,7 +87,9 @@ impl Speaker {
     fn unhealthy_nodes(&self) -> BTreeMap<NodeName, Health> {
         let stale_for = self.stale_since().map(|since| self.now.since(since)).unwrap_or_default();
         let own_health = Health { carrier: self.cluster_link.carrier, stale_for };
-        self.members()
+        // On a LAN that this node does not hear, the last hello of each speaker stays for good.
+        let heard = self.lans.values().filter(|lan| lan.receives()).flat_map(|lan| lan.members().ready());
+        heard
             .chain([(&self.config.node, own_health)])
             .filter(|(_, health)| *health != Health::default())
             .map(|(node, health)| (node.clone(), health))

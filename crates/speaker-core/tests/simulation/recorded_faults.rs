@@ -481,3 +481,28 @@ fn a_vip_leaves_an_owner_that_stopped_receiving_while_it_was_alone() {
         assert_promise_holds(cluster, &steps);
     }
 }
+
+/// n1 says on the second LAN that it has lost its cluster link. Then n0 stops hearing that LAN, and n1 recovers.
+///
+/// The bug: n0 believed that last hello for good, and so it never handed a vip over to n1.
+#[test]
+fn a_vip_moves_to_a_recovered_node_although_the_owner_has_lost_another_lan() {
+    let eips = [eip("cluster", "10.0.0.0/30"), eip("front", "192.168.9.0/30")];
+    let services = [Allocate(ip("10.0.0.0"), TrafficPolicy::Cluster, vec![0, 1])];
+
+    for n0_loses_second_lan in [dead_port(0, FRONT), Cable(0, FRONT, false)] {
+        let steps = [
+            Settle(10_000),
+            Inject(Cable(1, CLUSTER, false)),
+            Settle(5000),
+            Inject(n0_loses_second_lan),
+            Settle(5000),
+            Inject(Cable(1, CLUSTER, true)),
+            Settle(35_000),
+            Inject(Fault::ProxyTable(0, false)),
+            Settle(10_000),
+        ];
+
+        assert_promise_holds(|seed| with_two_lans(2, seed, &eips, &services), &steps);
+    }
+}
