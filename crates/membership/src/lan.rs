@@ -16,7 +16,7 @@ use crate::ownership::answer_check::{AnswerCheck, SHORTEST_CHECK_DELAY};
 use crate::ownership::claimer::Claimer;
 use crate::ownership::other_claims;
 use crate::ownership::owners::Owners;
-use crate::prober::Prober;
+use crate::prober::{NO_HOST, Prober};
 use crate::requests::Requests;
 use crate::sender::Sender;
 use crate::timing::{LEAVE_TIMEOUT, LONGEST_CALL_DELAY, TICK_INTERVAL};
@@ -175,7 +175,8 @@ impl Lan {
 
         // A router with proxy ARP can reply to a request with a source, and still pass the test with `NO_HOST`.
         let is_node = node.is_some() || self.members.tested().is_some_and(|owner| owner.has_mac(frame.mac));
-        if is_node || frame.kind != FrameKind::Reply {
+        // A node with proxy ARP replies to the announcements for `NO_HOST`. It is no proxy for probes without a source.
+        if frame.kind != FrameKind::Reply || (is_node && !NO_HOST.contains(&frame.address)) {
             self.prober.hear(frame.address, frame.mac, node);
         }
     }

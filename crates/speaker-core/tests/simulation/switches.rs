@@ -147,6 +147,19 @@ fn behind_a_filter_the_link_test_after_short_gaps_ends() {
     }
 }
 
+#[test]
+fn answers_of_a_node_that_does_proxy_arp_count() {
+    let mut cluster = Cluster::new(3, 300, 1, Bug::None);
+    cluster.watch_every = std::time::Duration::MAX;
+
+    for _ in 0..300 {
+        (0..3).for_each(|node| cluster.kernel_replies_as_proxy(node));
+        cluster.run(100);
+    }
+
+    assert_eq!(cluster.answered_wrongly(), [].into());
+}
+
 /// The answer checks of the other nodes send the lossy one five requests a second, some with a source.
 #[test]
 fn requests_of_other_nodes_do_not_hide_outgoing_loss() {
@@ -156,8 +169,8 @@ fn requests_of_other_nodes_do_not_hide_outgoing_loss() {
     cluster.network.delivers_requests = true;
     cluster.run(10_000);
 
-    cluster.network.set_loss(0, 400, 0);
-    cluster.run(30_000);
+    cluster.network.set_loss(0, 300, 0);
+    cluster.run(40_000);
 
     assert_eq!(self_blamed(&cluster), [0].into());
     assert!(!owns_any(&cluster, 0));

@@ -262,7 +262,7 @@ impl Cluster {
                 return self.receive(pid, lan, Message::Host(lan, frame));
             }
             if let Some(source) = source.filter(|_| self.lan(lan).delivers_requests) {
-                self.deliver_request(lan, request(source, self.mac(from, lan)), &reached);
+                self.deliver_to(lan, request(source, self.mac(from, lan)), &reached);
             }
             if source.is_some() && self.lan(lan).has_private_vlan_proxy && lan_of(probed) == lan && probed != NO_HOST_V4
             {
@@ -316,7 +316,7 @@ impl Cluster {
         entries.get(&probed).copied().or(with_carrier.map(|node| self.mac(node, lan)))
     }
 
-    fn deliver_request(&mut self, lan: Lan, frame: HostFrame, reached: &[u32]) {
+    fn deliver_to(&mut self, lan: Lan, frame: HostFrame, reached: &[u32]) {
         for pid in 0..self.processes.len() {
             if reached.contains(&self.processes[pid].node) {
                 self.receive(pid, lan, Message::Host(lan, frame));
@@ -349,6 +349,13 @@ impl Cluster {
                 self.tell(pid, 1, Message::Host(CLUSTER, request(address(node, CLUSTER), self.mac(node, CLUSTER))));
             }
         }
+    }
+
+    /// A node that does proxy ARP replies to the request for 192.0.0.8 in the announcements of the others.
+    pub(crate) fn kernel_replies_as_proxy(&mut self, node: u32) {
+        let reply = HostFrame { address: NO_HOST_V4.into(), mac: self.mac(node, CLUSTER), kind: FrameKind::Reply };
+        let others: Vec<u32> = self.all().filter(|other| *other != node).collect();
+        self.deliver_to(CLUSTER, reply, &others);
     }
 
     /// A client asks all nodes for a vip, by ARP.
