@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use crate::{Interface, MacAddr, Prefix};
+use crate::{Interface, MacAddr, Prefix, is_link_local, is_subnet};
 
 /// No host has this address (RFC 7600 section 4.8). So only proxy ARP answers for it, and no switch knows it.
 pub const NO_HOST_V4: Ipv4Addr = Ipv4Addr::new(192, 0, 0, 8);
@@ -42,16 +42,18 @@ impl ProbeKind {
     /// The source for a probe of `address`. `None` if the probe needs none, or if the interface has none.
     #[must_use]
     pub fn source(self, interface: &Interface, address: IpAddr) -> Option<IpAddr> {
-        // Another load balancer may have left the vip on the interface. A probe from that address would announce it.
-        let own = interface.prefixes.iter().filter(|own| own.addr().is_ipv4() == address.is_ipv4());
-        let mut own = own.filter(|own| own.addr() != address);
-        let in_subnet = own.clone().find(|own| own.contains(&address)).map(Prefix::addr);
+        // Another load balancer may have left vips on the interface, and a probe from such an address would announce
+        // it. They are secondary addresses or have no subnet, so these come last.
+        let of_family = interface.prefixes.iter().filter(|own| own.addr().is_ipv4() == address.is_ipv4());
+        let mut own: Vec<Prefix> = of_family.filter(|own| own.addr() != address).copied().collect();
+        own.sort_by_key(|own| (interface.secondary.contains(&own.addr()), !is_subnet(own), is_link_local(own)));
+        let in_subnet = own.iter().find(|own| own.contains(&address)).map(Prefix::addr);
         // Hosts learn the source, and the link-local address is the least likely to be another host's too.
         let link_local = if address.is_ipv6() { interface.link_local().map(IpAddr::V6) } else { None };
 
         match self {
             Self::Vip => None,
-            Self::UnansweredVip => link_local.or(in_subnet).or(own.next().map(Prefix::addr)),
+            Self::UnansweredVip => link_local.or(in_subnet).or(own.first().map(Prefix::addr)),
             Self::Node if address.is_ipv4() => None,
             Self::Node | Self::Link => link_local.or(in_subnet),
             Self::Resolution => in_subnet.or(link_local),
@@ -121,6 +123,18 @@ mod tests {
             Row { kind: UnansweredVip, own: &["fd00::1/64"], target: "fd01::9", source: Some("fd00::1") },
             Row { kind: UnansweredVip, own: &["fe80::1/64"], target: "10.0.1.9", source: None },
             Row { kind: UnansweredVip, own: &["192.0.2.9/32"], target: "192.0.2.9", source: None },
+            Row {
+                kind: UnansweredVip,
+                own: &["9.0.0.1/32", "10.0.0.1/24"],
+                target: "9.0.0.2",
+                source: Some("10.0.0.1"),
+            },
+            Row {
+                kind: UnansweredVip,
+                own: &["169.254.0.1/16", "192.0.2.1/24"],
+                target: "9.0.0.2",
+                source: Some("192.0.2.1"),
+            },
             Row { kind: Node, own: all, target: "10.0.1.9", source: None },
             Row { kind: Node, own: all, target: "fd00::9", source: Some("fe80::1") },
             Row { kind: Node, own: &["fd00::1/64"], target: "fd00::9", source: Some("fd00::1") },
@@ -137,5 +151,13 @@ mod tests {
 
             assert_eq!(chosen, source.map(|source| source.parse().unwrap()), "{kind:?}, {own:?}, {target}");
         }
+    }
+
+    #[test]
+    fn a_secondary_address_is_not_the_source() {
+        let secondary = vec![[10, 0, 0, 1].into()];
+        let interface = Interface { secondary, ..interface(&["10.0.0.1/24", "10.0.0.200/24"]) };
+
+        assert_eq!(ProbeKind::Link.source(&interface, [10, 0, 0, 254].into()), Some([10, 0, 0, 200].into()));
     }
 }
