@@ -160,7 +160,8 @@ fn answers_of_a_node_that_does_proxy_arp_count() {
     assert_eq!(cluster.answered_wrongly(), [].into());
 }
 
-/// The answer checks of the other nodes send the lossy one five requests a second, some with a source.
+/// The answer checks of the other nodes send the lossy one five requests a second, some with a source. Their kernels
+/// send more.
 #[test]
 fn requests_of_other_nodes_do_not_hide_outgoing_loss() {
     let mut cluster = Cluster::new(3, 900, 1, Bug::None);
@@ -169,8 +170,11 @@ fn requests_of_other_nodes_do_not_hide_outgoing_loss() {
     cluster.network.delivers_requests = true;
     cluster.run(10_000);
 
-    cluster.network.set_loss(0, 300, 0);
-    cluster.run(40_000);
+    cluster.network.set_loss(0, 400, 0);
+    for _ in 0..300 {
+        (1..3).for_each(|node| cluster.kernel_asks(node));
+        cluster.run(100);
+    }
 
     assert_eq!(self_blamed(&cluster), [0].into());
     assert!(!owns_any(&cluster, 0));
