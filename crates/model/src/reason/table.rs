@@ -475,10 +475,10 @@ reasons! {
              Inspection, or turn off ARP and ND suppression. If only one node has the problem, drain that node.",
             "troubleshooting.md#the-address-gets-no-answer";
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
-            "Find the other host by its MAC address, and give it another address, or request another one for the \
-             Service with the annotation `ironlb.io/addresses`. If the host is a node, look for `AddressOnInterface` \
-             or `StrictArpDisabled` in the output of `ironlb doctor`. If several nodes own the address, let them reach \
-             each other: check their links, and turn off port isolation between them.";
+            "If several nodes own the address, let them reach each other: check their links, and turn off port \
+             isolation between them. Otherwise, find the other host by its MAC address, and give it another address, or \
+             request another one for the Service with the annotation `ironlb.io/addresses`. If the host is a node, look \
+             for `AddressOnInterface` or `StrictArpDisabled` in the output of `ironlb doctor`.";
         WrongResponder: Error, "The only answer for the address has a MAC address that is not the owner's.",
             "If the message names a node, a switch with ARP or ND suppression probably has an old entry. Clear that \
              entry, or turn off suppression for the nodes' network. Otherwise, find the other host by its MAC address, \
