@@ -100,7 +100,7 @@ impl DeadNodes {
         std::mem::take(&mut self.has_new_death)
     }
 
-    /// When to call [`DeadNodes::next_probes`]. `None` while no node is probed.
+    /// When the next probes are due. `None` while no node is probed.
     #[must_use]
     pub fn probe_at(&self) -> Option<Timestamp> {
         self.probed.probe_at()

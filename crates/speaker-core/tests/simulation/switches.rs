@@ -12,10 +12,13 @@ use crate::pod_failover::{SKIPPED_BY_RING, avoids, clusters, resets, time_until}
 use crate::refresh::refreshing_nodes;
 use crate::site::{self, vip};
 use crate::traffic::Kind;
-use crate::{FAILOVER, has_one_owner_each, measure, started_with};
+use crate::{has_one_owner_each, measure, started_with};
 
 /// Each vip has had an answer check after this many milliseconds, and its result is in the reports.
 const CHECKED: u64 = 65_000;
+
+/// Another node has taken over after this many milliseconds.
+const FAILED_OVER: u64 = 420;
 
 /// The failed answer checks in the reports.
 fn failed_checks(cluster: &Cluster) -> Vec<&WithheldVip> {
@@ -122,7 +125,7 @@ fn behind_a_filter_one_of_two_nodes_takes_over() {
     let old = owner(&cluster);
 
     cluster.fault(Fault::Power(old, false));
-    cluster.run(FAILOVER as u64);
+    cluster.run(FAILED_OVER);
 
     assert_eq!(Vec::from_iter(cluster.answering(CLUSTER, vip(0))), [1 - old]);
 }
@@ -193,7 +196,7 @@ fn pod_failover_works_while_a_switch_answers_for_a_hung_node() {
             };
 
             cluster.fault(Fault::Pause(hung, true));
-            cluster.run(FAILOVER as u64);
+            cluster.run(FAILED_OVER);
 
             assert_eq!(time_until(&mut cluster, 30_000, |cluster| !is_avoided(cluster)), None);
             assert!(resets(&cluster));
@@ -211,7 +214,7 @@ fn with_two_nodes_the_answers_to_membership_do_not_end_pod_failover() {
     let hung = owner(&cluster);
 
     cluster.fault(Fault::Pause(hung, true));
-    cluster.run(FAILOVER as u64);
+    cluster.run(FAILED_OVER);
 
     assert_eq!(time_until(&mut cluster, 30_000, |cluster| !avoids(cluster, 1 - hung, hung)), None);
     assert!(resets(&cluster));
