@@ -47,6 +47,10 @@ const DOUBTFUL_FOR: Duration = Duration::from_mins(2);
 /// vips.
 const FLOOD_WINDOW: Duration = Duration::from_secs(15);
 
+/// The node keeps its vips for this long then. Chosen: a real flood causes only a few moves, and a link that is really
+/// bad loses its vips within the promise of `docs/high-availability.md`.
+const FLOOD_SUSPECTED_FOR: Duration = Duration::from_mins(3);
+
 /// The gateway proves the link of a single witness by this many answers in a row, and this long without a loss. Chosen:
 /// the answers fit into a second, and a link with 30 % loss practically never passes 15 probes.
 const ANSWERS_TO_PROVE: u32 = 4;
@@ -88,8 +92,8 @@ pub(crate) struct OwnLink {
     hands_over_until: Option<AwakeTime>,
     doubtful_until: Option<AwakeTime>,
     inherited_at: Option<AwakeTime>,
-    /// True if the present losses began with new vips. The next owner would have them too.
-    may_be_flooded: bool,
+    /// Set if the present losses began with new vips. The next owner may have them too.
+    suspects_flood_until: Option<AwakeTime>,
 }
 
 impl OwnLink {
@@ -136,7 +140,12 @@ impl OwnLink {
     pub(crate) fn run(&mut self, members: &Members, gateway: Option<IpAddr>, prober: &mut Prober) -> bool {
         let now = prober.now();
         let before = (self.quality(members), self.is_lossy());
-        for verdict in [&mut self.lossy_until, &mut self.hands_over_until, &mut self.doubtful_until] {
+        for verdict in [
+            &mut self.lossy_until,
+            &mut self.hands_over_until,
+            &mut self.doubtful_until,
+            &mut self.suspects_flood_until,
+        ] {
             verdict.take_if(|until| *until <= now);
         }
 
@@ -222,7 +231,8 @@ impl OwnLink {
         if fewest > 0 {
             if self.doubtful_until.is_none() {
                 // Losses that begin just after this node took vips may come from a flood to one of them.
-                self.may_be_flooded = self.inherited_at.is_some_and(|at| now < at + FLOOD_WINDOW);
+                let may_be_flooded = self.inherited_at.is_some_and(|at| now < at + FLOOD_WINDOW);
+                self.suspects_flood_until = may_be_flooded.then_some(now + FLOOD_SUSPECTED_FOR);
             }
             self.doubtful_until = Some(now + DOUBTFUL_FOR);
         }
@@ -234,7 +244,7 @@ impl OwnLink {
     }
 
     pub(crate) fn quality(&self, members: &Members) -> LinkQuality {
-        if self.hands_over_until.is_some() && !self.may_be_flooded && !members.are_most_links_bad() {
+        if self.hands_over_until.is_some() && self.suspects_flood_until.is_none() && !members.are_most_links_bad() {
             LinkQuality::Lossy
         } else if self.doubtful_until.is_some() {
             LinkQuality::Doubtful

@@ -107,7 +107,7 @@ pub(crate) fn all_links_lossy(seed: u64, bug: Bug) -> Verdict {
     if cluster.offered.is_empty() { Ok(()) } else { fail(&cluster, &format!("{:?} have handed over", cluster.offered)) }
 }
 
-/// A flood fills the link of whichever node has the vip. It pushes out one owner, and no more.
+/// A flood fills the link of whichever node has the vip. It pushes out one owner, and no more for three minutes.
 pub(crate) fn flood_follows_a_vip(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = with_three_or_more(seed, bug);
     let vip = cluster.vips[0];

@@ -344,7 +344,7 @@ impl Run {
             }
             let loses_frames = |node: &u32| [CLUSTER, FRONT].iter().any(|lan| cluster.lan(*lan).loses_frames_of(*node));
             self.lost_frames_at.extend(cluster.all().filter(loses_frames).map(|node| (node, now)));
-            // A node whose losses begin beside another bad link suspects a flood for as long as they last.
+            // A node whose losses begin beside another bad link suspects a flood, which only `recovery.rs` limits.
             if self.lost_frames_at.values().all(|at| now - at >= QUIET) {
                 self.lost_frames_at.clear();
             }

@@ -506,3 +506,27 @@ fn a_vip_moves_to_a_recovered_node_although_the_owner_has_lost_another_lan() {
         assert_promise_holds(|seed| with_two_lans(2, seed, &eips, &services), &steps);
     }
 }
+
+/// The next owner's link begins to lose frames as soon as it has the vip, as in a flood that follows the vip.
+///
+/// The bug: that node suspected a flood for as long as its losses lasted, and so it kept the vip for good.
+#[test]
+fn a_vip_leaves_a_second_lossy_link_some_minutes_after_the_first_one_is_repaired() {
+    let vip = ip("192.168.9.0");
+    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![0, 1, 2])];
+
+    for seed in SEEDS {
+        let mut run = Run::new(with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services));
+        run.wait(10_000, true).unwrap();
+        let first = owners_for_clients(&run.cluster, vip)[0];
+        run.inject(Fault::Loss(first, FRONT, 300));
+        while owners_for_clients(&run.cluster, vip).first().is_none_or(|owner| *owner == first) {
+            run.wait(1000, false).unwrap();
+        }
+
+        run.inject(Fault::Loss(owners_for_clients(&run.cluster, vip)[0], FRONT, 300));
+        run.inject(Fault::Loss(first, FRONT, 0));
+
+        run.wait(200_000, true).unwrap_or_else(|breach| panic!("seed {seed}: {breach}"));
+    }
+}
