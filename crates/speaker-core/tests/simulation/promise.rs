@@ -19,7 +19,7 @@ const UNHEARD: u64 = 12_000;
 const UNHEARD_AND_SHARED: u64 = UNHEARD + 2_000;
 /// The only speaker of a LAN notices that it cannot receive. It waits for up to 10 s, and then sends a series of probes.
 const DEAF_AND_ALONE: u64 = 15_000;
-/// The only speaker of a LAN notices that it cannot receive, although it gets very little CPU time.
+/// A speaker notices that it cannot receive, although it gets very little CPU time.
 const DEAF_AND_STARVED: u64 = 90_000;
 /// An owner finds that its link is lossy.
 const LOSSY: u64 = 30_000;
@@ -185,6 +185,11 @@ fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
 }
 
+/// True if the last report of the node shows an interface without a carrier.
+fn reports_lost_carrier(cluster: &Cluster, node: u32) -> bool {
+    cluster.node(node).report.iter().flat_map(|report| &report.interfaces).any(|interface| !interface.up)
+}
+
 /// True if a node with a ready pod of the later Service still counts as alive, but does not claim the offered vip.
 fn is_offer_ignored(cluster: &Cluster, vip: IpAddr) -> bool {
     let Some(endpoints) = later_service(cluster, vip).and_then(|later| cluster.site.endpoints.get(&later.id)) else {
@@ -261,10 +266,12 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
         } else {
             AT_ONCE
         };
-        let limit = match past.deaf_while_alone.filter(|_| lan == FRONT) {
-            Some(node) if cluster.node(node).is_starved => limit.max(DEAF_AND_STARVED),
-            Some(_) => limit.max(DEAF_AND_ALONE),
-            None => limit,
+        let limit = if cluster.all().any(|node| cluster.lan(lan).only_sends(node) && cluster.node(node).is_starved) {
+            DEAF_AND_STARVED
+        } else if lan == FRONT && past.deaf_while_alone.is_some() {
+            limit.max(DEAF_AND_ALONE)
+        } else {
+            limit
         };
         return (cluster.has_api_server || !has_old_objects).then(|| ("no node answers".to_owned(), limit));
     }
@@ -272,7 +279,8 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
         // The owner may not hear the node that replaces it.
         () if cluster.lan(lan).has_cut(node) => None,
         () if !cluster.has_api_server => {
-            (sees_lost_carrier(cluster, node, vip) && !cluster.all().any(is_behind)).then_some(AT_ONCE)
+            let is_outdated = |other| is_behind(other) || reports_lost_carrier(cluster, other);
+            (sees_lost_carrier(cluster, node, vip) && !cluster.all().any(is_outdated)).then_some(AT_ONCE)
         }
         () if sees_lost_carrier(cluster, node, vip) && !past.had_api_outage => Some(NOTICED),
         // Such an owner may still serve, so no node replaces it as the last resort, or with a doubtful link.
@@ -292,7 +300,7 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
 /// Layer 2: the only node with a lossy link does not answer.
 fn on_good_link(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let lan = lan_of(vip);
-    let owner = cluster.answering(lan, vip).find(|node| cluster.lan(lan).is_lossy(*node))?;
+    let owner = owners_for_clients(cluster, vip).into_iter().find(|node| cluster.lan(lan).is_lossy(*node))?;
     let can_judge = past.bad_links == 1 && has_speaker(cluster, owner) && !past.had_old_objects;
     // A lost table counts more than a lossy link.
     (can_judge && !past.had_lost_table && is_servable(cluster, vip, |_| lan, false))
@@ -306,13 +314,8 @@ fn single(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     let is_double = owners.iter().any(|one| owners.iter().any(|other| cluster.connects(lan, *one, *other)));
     let elsewhere = cluster.answering(if lan == FRONT { CLUSTER } else { FRONT }, vip).next();
     let elsewhere = elsewhere.map(|node| (format!("n{node} answers on the other LAN"), AT_ONCE));
-    let lossy = owners.iter().filter(|node| cluster.lan(lan).is_lossy(**node)).count();
-    let limit = if lossy == owners.len() {
-        // Between two lossy links, up to 96 of 100 hellos get lost.
-        LOSSY
-    } else {
-        AT_ONCE
-    };
+    // Up to 96 of 100 hellos get lost, and a new speaker may not know that the other owner exists.
+    let limit = if owners.iter().any(|node| cluster.lan(lan).is_lossy(*node)) { LOSSY } else { AT_ONCE };
     is_double.then(|| (format!("{owners:?} answer"), limit)).or(elsewhere)
 }
 
@@ -329,8 +332,11 @@ fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     if next_hops.is_empty() {
         return Some(("no route".to_owned(), CUT_OFF));
     }
+    let able = nodes_that_can_serve(cluster, vip, |node| cluster.lan_of_session(node), true);
     let limit = |node: u32| match cluster.connects(cluster.lan_of_session(node), node, GATEWAY) {
         false => Some(EXPIRED),
+        // No route is left to a node without kube-proxy's table, which could not serve either.
+        true if able.iter().all(|other| cluster.node(*other).lacks_proxy_table) => None,
         true if sees_lost_carrier(cluster, node, vip) && backends(cluster, node, vip).iter().any(|to| *to != node) => {
             Some(CUT_OFF)
         }
