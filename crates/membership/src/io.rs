@@ -58,6 +58,8 @@ pub struct Expected {
     /// True if it reports that it takes part in the LAN, with or without a carrier. The report can come later than the
     /// first claim.
     pub takes_part: bool,
+    /// False if only the name of its interface suggests that the node is on this LAN.
+    pub is_in_subnet: bool,
 }
 
 /// The result of the election for one LAN.

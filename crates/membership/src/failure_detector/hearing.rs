@@ -65,7 +65,7 @@ impl Hearing {
         prober.listen_for_clients();
     }
 
-    /// Probes the gateways for a speaker that expects no other one. It may not know of one that has started.
+    /// Probes the gateways for a speaker that expects no other one in its subnet. It may not know of one that has started.
     pub(crate) fn probe_while_alone(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) {
         // A node that is expected later may answer, although the gateways do not.
         self.unanswered = 0;

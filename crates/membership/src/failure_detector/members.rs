@@ -314,7 +314,7 @@ impl Members {
 
     /// Probes the gateways and some nodes if no speaker is alive, because then nothing else shows that the link works.
     pub(crate) fn search_hosts(&mut self, gateways: &BTreeSet<IpAddr>, has_waiting_vips: bool, prober: &mut Prober) {
-        if self.misses_all() {
+        if self.misses_all_of_subnet() {
             let nodes: Vec<_> = self.expected_alive().filter_map(|other| other.address).take(PROBED_NODES).collect();
             let is_urgent = has_waiting_vips || self.is_searching();
             self.hearing.search_hosts(gateways, nodes, is_urgent, prober);
@@ -513,6 +513,12 @@ impl Members {
         self.is_alone() && self.expected_alive().next().is_some()
     }
 
+    /// True if this node misses all speakers, and one of them is surely on this LAN. Without a subnet, a silent LAN is
+    /// normal, so it must not keep this node from claiming.
+    fn misses_all_of_subnet(&self) -> bool {
+        self.is_alone() && self.expected_alive().any(|other| other.is_in_subnet)
+    }
+
     /// True if no other speaker is alive.
     pub(crate) fn is_alone(&self) -> bool {
         self.all.values().all(|member| !member.is_alive())
@@ -529,7 +535,7 @@ impl Members {
         if silent > DEAF_AFTER && timeouts.max().is_some_and(|longest| silent > longest) {
             return Some(Deafness::LostAllHosts);
         }
-        (self.hearing.finds_no_host() && self.misses_all()).then_some(Deafness::FoundNoHost)
+        (self.hearing.finds_no_host() && self.misses_all_of_subnet()).then_some(Deafness::FoundNoHost)
     }
 
     /// True if this node [hears no running node](Members::hears_no_running_node), or lacks the key of one.

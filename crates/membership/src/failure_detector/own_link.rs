@@ -51,6 +51,9 @@ const FLOOD_WINDOW: Duration = Duration::from_secs(15);
 /// bad loses its vips within the promise of `docs/high-availability.md`.
 const FLOOD_SUSPECTED_FOR: Duration = Duration::from_mins(3);
 
+/// A new speaker has tested its link after this time. Chosen: 50 probes, of which a gateway that limits ARP answers one.
+const NEW_SPEAKER_WAIT: Duration = Duration::from_secs(20);
+
 /// The gateway proves the link of a single witness by this many answers in a row, and this long without a loss. Chosen:
 /// the answers fit into a second, and a link with 30 % loss practically never passes 15 probes.
 const ANSWERS_TO_PROVE: u32 = 4;
@@ -92,8 +95,8 @@ pub(crate) struct OwnLink {
     hands_over_until: Option<AwakeTime>,
     doubtful_until: Option<AwakeTime>,
     inherited_at: Option<AwakeTime>,
-    /// Set if the present losses began with new vips. The next owner may have them too.
-    suspects_flood_until: Option<AwakeTime>,
+    /// Until then a lossy link counts as only doubtful, because the next owner may have the same losses.
+    keeps_vips_until: Option<AwakeTime>,
 }
 
 impl OwnLink {
@@ -115,6 +118,12 @@ impl OwnLink {
     /// The link of a watched node was good until now.
     pub(crate) fn note_bad_link(&mut self, now: AwakeTime) {
         self.test_until(now + COMPARISON_DURATION);
+    }
+
+    /// The only other speaker is new, and calls its link good until it has tested it. If a gateway limits ARP, that link
+    /// may have caused the misses of this node.
+    pub(crate) fn note_new_speaker(&mut self, now: AwakeTime) {
+        self.keeps_vips_until = self.keeps_vips_until.max(Some(now + NEW_SPEAKER_WAIT));
     }
 
     fn test_until(&mut self, end: AwakeTime) {
@@ -140,12 +149,9 @@ impl OwnLink {
     pub(crate) fn run(&mut self, members: &Members, gateway: Option<IpAddr>, prober: &mut Prober) -> bool {
         let now = prober.now();
         let before = (self.quality(members), self.is_lossy());
-        for verdict in [
-            &mut self.lossy_until,
-            &mut self.hands_over_until,
-            &mut self.doubtful_until,
-            &mut self.suspects_flood_until,
-        ] {
+        for verdict in
+            [&mut self.lossy_until, &mut self.hands_over_until, &mut self.doubtful_until, &mut self.keeps_vips_until]
+        {
             verdict.take_if(|until| *until <= now);
         }
 
@@ -229,10 +235,9 @@ impl OwnLink {
 
         let fewest = hosts.iter().map(|host| host.missed.count_ones()).min().unwrap_or_default();
         if fewest > 0 {
-            if self.doubtful_until.is_none() {
-                // Losses that begin just after this node took vips may come from a flood to one of them.
-                let may_be_flooded = self.inherited_at.is_some_and(|at| now < at + FLOOD_WINDOW);
-                self.suspects_flood_until = may_be_flooded.then_some(now + FLOOD_SUSPECTED_FOR);
+            // Losses that begin just after this node took vips may come from a flood to one of them.
+            if self.doubtful_until.is_none() && self.inherited_at.is_some_and(|at| now < at + FLOOD_WINDOW) {
+                self.keeps_vips_until = Some(now + FLOOD_SUSPECTED_FOR);
             }
             self.doubtful_until = Some(now + DOUBTFUL_FOR);
         }
@@ -244,7 +249,7 @@ impl OwnLink {
     }
 
     pub(crate) fn quality(&self, members: &Members) -> LinkQuality {
-        if self.hands_over_until.is_some() && self.suspects_flood_until.is_none() && !members.are_most_links_bad() {
+        if self.hands_over_until.is_some() && self.keeps_vips_until.is_none() && !members.are_most_links_bad() {
             LinkQuality::Lossy
         } else if self.doubtful_until.is_some() {
             LinkQuality::Doubtful

@@ -20,7 +20,8 @@ impl Lan {
     pub fn hear(&mut self, now: Timestamp, hello: &Hello) {
         self.hear_any(now);
         let member = hello.sender();
-        // The hello overwrites these two facts.
+        // The hello overwrites these three facts.
+        let is_new = self.members.get(member).is_none_or(|known| known.incarnation() != hello.incarnation);
         let was_late = self.members.is_late(member);
         let had_good_link = self.members.is_watched_with_good_link(member);
 
@@ -33,6 +34,9 @@ impl Lan {
             // Only a living speaker can reply to a request, so that tells a wrong clock from a replay.
             HelloEffect::Old => self.requests.request(reply_address(member, hello)),
             HelloEffect::SignOfLife | HelloEffect::NewHealth | HelloEffect::NewState => {
+                if is_new && self.members.is_only_other(&hello.node) {
+                    self.own_link.note_new_speaker(self.members.awake());
+                }
                 self.note_signs_of_loss(member, hello, was_late, had_good_link);
                 self.owners.record_epochs(&hello.part);
                 // The claim of a late speaker cannot end an offer of this node. That speaker is on time now, so even
@@ -48,10 +52,12 @@ impl Lan {
     fn note_signs_of_loss(&mut self, member: MemberId, hello: &Hello, was_late: bool, had_good_link: bool) {
         let mut kinds = hello.observations_about(self.members.own_id()).map(|observation| observation.kind);
         let misses_this_node = kinds.any(|kind| matches!(kind, ObservationKind::Late | ObservationKind::Missing));
+        let is_only_other = self.members.is_only_other(&hello.node);
         if was_late || misses_this_node {
-            self.own_link.note_late_hellos(member, self.members.is_only_other(&hello.node), self.members.awake());
+            self.own_link.note_late_hellos(member, is_only_other, self.members.awake());
         }
-        if had_good_link && hello.link != LinkQuality::Good {
+        // The only other node may blame itself for the losses of this link.
+        if (had_good_link || is_only_other) && hello.link != LinkQuality::Good {
             self.own_link.note_bad_link(self.members.awake());
         }
     }

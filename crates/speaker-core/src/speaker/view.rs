@@ -179,6 +179,7 @@ impl Speaker {
                 is_alive: snapshot.is_electable(&other.node),
                 has_key: other.key_id.as_ref().is_some_and(|id| self.keys.has(id)),
                 takes_part: presence != Presence::OnlyInSubnet,
+                is_in_subnet: presence != Presence::SendingOnSameName,
             });
         }
         expected

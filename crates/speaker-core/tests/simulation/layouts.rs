@@ -210,6 +210,18 @@ fn each_vip_has_one_owner_on_a_lan_without_a_subnet_that_drops_hellos() {
     assert!(has_one_owner_each(&cluster), "{:?}", cluster.owners());
 }
 
+/// The other nodes have an interface of the same name on another LAN, or they have just died.
+#[test]
+fn speaker_without_a_subnet_claims_although_it_hears_no_host() {
+    let mut cluster = on_second_lan(2);
+    cluster.has_front_subnet = false;
+    cluster.front.part(&[0].into(), 2, true);
+
+    cluster.run(6000);
+
+    assert!(cluster.owners().values().all(|owners| owners.contains(&site::node_name(0))), "{:?}", cluster.owners());
+}
+
 /// The gateway answers no probe.
 fn alone_with_silent_gateway() -> Cluster {
     let mut cluster = Cluster::new(1, 3, 1, Bug::None);

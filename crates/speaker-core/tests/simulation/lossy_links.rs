@@ -204,7 +204,12 @@ fn no_vip_leaves_a_good_link_if_the_gateway_limits_arp() {
         let mut cluster = two_owners(seed, 700);
 
         cluster.fault(fault.clone());
-        cluster.run(180_000);
+        // A new speaker calls its link good until it has tested it.
+        for _ in 0..4 {
+            cluster.run(45_000);
+            cluster.fault(Fault::Start(1));
+        }
+        cluster.run(20_000);
 
         assert!(!cluster.offered.contains(&0), "seed {seed}, {fault:?}");
     }

@@ -53,7 +53,7 @@ fn observation_of_n2(kind: ObservationKind, about: &str, sequence: u64) -> Hello
 }
 
 fn speaker_object(node: &str) -> Expected {
-    Expected { node: node.into(), address: None, is_alive: true, has_key: true, takes_part: true }
+    Expected { node: node.into(), address: None, is_alive: true, has_key: true, takes_part: true, is_in_subnet: true }
 }
 
 /// Lets time pass while these hellos arrive every 20 ms. Returns the outputs.
