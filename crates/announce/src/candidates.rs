@@ -11,10 +11,10 @@ use ironlb_model::{
     Preference, SpeakerSummary, Timestamp,
 };
 
+use crate::data_path::DataPaths;
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
-use crate::proxy_rules::ProxyRules;
 use crate::{ExcludeLabel, LocalView, Memory, Snapshot, WithholdCause};
 
 /// The families of some sessions, by the name of the BgpPeer.
@@ -121,7 +121,7 @@ pub(crate) struct Candidates<'a> {
     /// The nodes whose kube-proxy is not known to fail.
     pub(crate) with_proxy: NodeSet,
     /// A family is missing if all nodes have kube-proxy's rules.
-    pub(crate) proxy_rules: BTreeMap<IpFamily, ProxyRules>,
+    pub(crate) data_paths: BTreeMap<IpFamily, DataPaths>,
     /// The nodes whose kubelet and kube-proxy have both stopped, as when k3s exits. They send connections to pods that
     /// may be gone.
     pub(crate) stopped: NodeSet,
@@ -176,7 +176,7 @@ impl<'a> Candidates<'a> {
             excluded_vips: memory.excluded_vips.clone(),
             connected: NodeSet::of(&nodes, |one| one.rank.preference != Preference::Disconnected),
             with_proxy,
-            proxy_rules: memory.proxy_rule_changes.classify(&nodes, snapshot, view),
+            data_paths: memory.data_path_changes.classify(&nodes, snapshot, view),
             stopped: NodeSet::of(&nodes, |one| one.is_down && one.kube_proxy == Some(false)),
             healthy: NodeSet::of(&nodes, Candidate::is_healthy),
             cordons: cordons(&nodes, view),

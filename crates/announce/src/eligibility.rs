@@ -37,8 +37,8 @@ enum Rule {
     Health,
     /// The network of the node works. If not, connections do not reach pods on other nodes.
     Network,
-    /// The node has kube-proxy's rules (`proxy_rules.rs`). Without them, every new connection fails.
-    ProxyRules,
+    /// The node has kube-proxy's rules (`data_path.rs`). Without them, every new connection fails.
+    DataPath,
     /// The node is not drained.
     Drain,
     /// The node has no label that excludes it from load balancing. Only for `Memory::excluded_vips`.
@@ -83,7 +83,7 @@ impl<'j> Judgment<'j> {
                 Rule::Subnet => self.narrow_to_subnet(passing, snapshot, view),
                 Rule::Health
                 | Rule::Network
-                | Rule::ProxyRules
+                | Rule::DataPath
                 | Rule::Drain
                 | Rule::Label
                 | Rule::Link
@@ -240,7 +240,7 @@ impl<'j> Judgment<'j> {
             Rule::Network => WithholdCause::NetworkUnavailable,
             Rule::Drain => WithholdCause::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
             // The node is only preferred less. The election gives the reason.
-            Rule::ProxyRules | Rule::Label | Rule::Link | Rule::Proxy | Rule::Cordon | Rule::Contact => return None,
+            Rule::DataPath | Rule::Label | Rule::Link | Rule::Proxy | Rule::Cordon | Rule::Contact => return None,
         })
     }
 }
@@ -480,7 +480,7 @@ impl<'a> EipRules<'a> {
             preferred.extend(candidates.faults.nodes_able_to_serve(vip));
             preferred.push(candidates.connected.clone());
         }
-        preferred.extend(self.with_proxy_rules(candidates, vip.address, owner).cloned());
+        preferred.extend(self.with_data_path(candidates, vip.address, owner).cloned());
         let (good, not_lossy) =
             self.links_for(candidates, vip.address).map(|links| link_preferences(links, owner)).unzip();
         preferred.extend(not_lossy);
@@ -528,8 +528,8 @@ impl<'a> EipRules<'a> {
             rules.push((Rule::Health, Cow::Owned(able)));
         }
         rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
-        if let Some(nodes) = self.with_proxy_rules(candidates, vip.address, owner) {
-            rules.push((Rule::ProxyRules, Cow::Borrowed(nodes)));
+        if let Some(nodes) = self.with_data_path(candidates, vip.address, owner) {
+            rules.push((Rule::DataPath, Cow::Borrowed(nodes)));
         }
         // A node that is not heard counts as lossy. It would never take an offer, so it ranks below a drained node.
         let links = self.links_for(candidates, vip.address).map(|links| link_preferences(links, owner));
@@ -555,13 +555,13 @@ impl<'a> EipRules<'a> {
     }
 
     /// The nodes that are preferred because others have lost kube-proxy's rules. `None` if all are equal.
-    fn with_proxy_rules<'c>(
+    fn with_data_path<'c>(
         &self,
         candidates: &'c Candidates<'_>,
         vip: IpAddr,
         owner: Option<usize>,
     ) -> Option<&'c NodeSet> {
-        let rules = candidates.proxy_rules.get(&IpFamily::of(vip))?;
+        let rules = candidates.data_paths.get(&IpFamily::of(vip))?;
         if self.is_layer2 { rules.preferred_in_layer2(owner) } else { rules.preferred_in_bgp(candidates.own?) }
     }
 

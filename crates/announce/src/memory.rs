@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
 
+use crate::data_path::DataPathChanges;
 use crate::owners::Owners;
-use crate::proxy_rules::ProxyRuleChanges;
 use crate::takeover::Takeover;
 use crate::{Boot, Restarts, SessionSpec};
 
@@ -48,7 +48,7 @@ pub struct Memory {
     /// Whether kube-proxy serves each Service that has an endpoint on this node and policy Local. The key is the vip
     /// and the Service's `healthCheckNodePort`.
     pub proxied: BTreeMap<(IpAddr, u16), Proxied>,
-    pub proxy_rule_changes: ProxyRuleChanges,
+    pub data_path_changes: DataPathChanges,
     pub restarts: Restarts,
     /// True before the first decision, if another speaker ran on this node since the last boot. Routers may still have
     /// the routes of that speaker, so no vip waits for kube-proxy.

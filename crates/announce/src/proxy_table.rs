@@ -1,7 +1,7 @@
 //! Whether this node has lost the nftables table of kube-proxy.
 //!
 //! `nft flush ruleset` removes that table. kube-proxy stays healthy, and restores the table only at the next change of
-//! a pod, or after an hour. `proxy_rules.rs` decides which vips move because of the result.
+//! a pod, or after an hour. `data_path.rs` decides which vips move because of the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

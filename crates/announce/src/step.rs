@@ -36,7 +36,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     memory.last_eip = vips.iter().filter_map(|vip| Some((vip.address, vip.eip.clone()?))).collect();
     remember_node_conditions(snapshot, memory, now);
     remember_exclusion(snapshot, view, memory);
-    memory.proxy_rule_changes.update(snapshot, view, now);
+    memory.data_path_changes.update(snapshot, view, now);
     health::remember_services(&vips, view, memory, now);
     memory.boot = memory.boot.and_then(|boot| boot.advanced(snapshot, view, now));
     memory.takeover = memory.takeover.advanced(snapshot, now);
@@ -56,7 +56,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     let deadlines = [
         announcements.wake_at,
         memory.kube_proxy_due(now),
-        memory.proxy_rule_changes.due(),
+        memory.data_path_changes.due(),
         memory.restarts.due,
         boot_ends_at,
         memory.takeover.ends_at(),

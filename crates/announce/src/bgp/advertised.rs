@@ -199,7 +199,7 @@ impl<'a> Inputs<'a> {
 
         // Even a drained node does not leave its route to nodes without kube-proxy's rules.
         let family = IpFamily::of(vip.address);
-        if let Some(preferred) = candidates.proxy_rules.get(&family).and_then(|rules| rules.preferred_in_bgp(own)) {
+        if let Some(preferred) = candidates.data_paths.get(&family).and_then(|rules| rules.preferred_in_bgp(own)) {
             nodes.intersect(preferred);
         }
 
@@ -223,16 +223,16 @@ impl<'a> Inputs<'a> {
             others: self.other_next_hops(own, &nodes),
             has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
             is_drained,
-            is_last_resort: candidates.faults.lowers_preference(vip) || self.lacks_proxy_rules(own, vip, eip, &nodes),
+            is_last_resort: candidates.faults.lowers_preference(vip) || self.lacks_data_path(own, vip, eip, &nodes),
             is_pod_replaced: kept_until.is_some(),
             withdraw_at,
         })
     }
 
     /// True if this node has lost kube-proxy's rules, and another node that can advertise the vip has not.
-    fn lacks_proxy_rules(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
+    fn lacks_data_path(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
         let family = IpFamily::of(vip.address);
-        let Some(rules) = self.candidates.proxy_rules.get(&family) else { return false };
+        let Some(rules) = self.candidates.data_paths.get(&family) else { return false };
         let Some(successors) = rules.successors_of(own) else { return false };
         // Sharing may have narrowed `nodes` to this node, while the others no longer do so.
         let mut able = successors.iter().filter(|n| nodes.contains(*n) || vip.holders.may_need_different_nodes());

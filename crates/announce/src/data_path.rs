@@ -24,13 +24,13 @@ fn missing_rules(snapshot: &Snapshot, view: &LocalView) -> BTreeSet<(NodeName, I
 
 /// The nodes that have lost the rules of a family, or got them back, in the last 20 s.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct ProxyRuleChanges {
+pub struct DataPathChanges {
     /// `None` before the first decision. That one sees no change, so a new speaker decides as the last one did.
     missing: Option<BTreeSet<(NodeName, IpFamily)>>,
     settles_at: BTreeMap<(NodeName, IpFamily), Timestamp>,
 }
 
-impl ProxyRuleChanges {
+impl DataPathChanges {
     pub(crate) fn update(&mut self, snapshot: &Snapshot, view: &LocalView, now: Timestamp) {
         let missing = missing_rules(snapshot, view);
         self.settles_at.retain(|_, at| *at > now);
@@ -50,7 +50,7 @@ impl ProxyRuleChanges {
         nodes: &[Candidate<'_>],
         snapshot: &Snapshot,
         view: &LocalView,
-    ) -> BTreeMap<IpFamily, ProxyRules> {
+    ) -> BTreeMap<IpFamily, DataPaths> {
         let missing = missing_rules(snapshot, view);
         let mut by_family = BTreeMap::new();
         for family in missing.iter().map(|(_, family)| *family).collect::<BTreeSet<_>>() {
@@ -59,7 +59,7 @@ impl ProxyRuleChanges {
             let present = NodeSet::of(nodes, has_rules);
             let long_present = NodeSet::of(nodes, |one| has_rules(one) && has_settled(one));
             let not_long_missing = NodeSet::of(nodes, |one| has_rules(one) || !has_settled(one));
-            by_family.insert(family, ProxyRules { present, long_present, not_long_missing });
+            by_family.insert(family, DataPaths { present, long_present, not_long_missing });
         }
         by_family
     }
@@ -67,13 +67,13 @@ impl ProxyRuleChanges {
 
 /// The candidates by the state of their rules in one family. "Long" means for [`SETTLES_AFTER`].
 #[derive(Debug)]
-pub(crate) struct ProxyRules {
+pub(crate) struct DataPaths {
     present: NodeSet,
     long_present: NodeSet,
     not_long_missing: NodeSet,
 }
 
-impl ProxyRules {
+impl DataPaths {
     /// The nodes that should get the traffic of this one. `None` unless it has long lacked the rules.
     pub(crate) fn successors_of(&self, node: usize) -> Option<&NodeSet> {
         (!self.not_long_missing.contains(node)).then_some(&self.long_present)
