@@ -492,6 +492,12 @@ spec:
                   type: object
                 maxItems: 256
                 type: array
+              ipForwardingDisabled:
+                description: "The families in which the node passes no packets to pods, because IP forwarding is off: `IPv4`, `IPv6`."
+                items:
+                  type: string
+                maxItems: 2
+                type: array
               ipvs:
                 description: True if kube-proxy has bound addresses to `kube-ipvs0`, as it does in IPVS mode.
                 type: boolean

@@ -114,6 +114,12 @@ spec:
                   type: object
                 maxItems: 256
                 type: array
+              ipForwardingDisabled:
+                description: "The families in which the node passes no packets to pods, because IP forwarding is off: `IPv4`, `IPv6`."
+                items:
+                  type: string
+                maxItems: 2
+                type: array
               keyId:
                 description: The ID of the newest key with which this speaker authenticates its hellos.
                 maxLength: 16

@@ -120,7 +120,7 @@ pub(crate) struct Candidates<'a> {
     pub(crate) connected: NodeSet,
     /// The nodes whose kube-proxy is not known to fail.
     pub(crate) with_proxy: NodeSet,
-    /// A family is missing if all nodes have kube-proxy's rules.
+    /// A family is missing if its data path works on all nodes.
     pub(crate) data_paths: BTreeMap<IpFamily, DataPaths>,
     /// The nodes whose kubelet and kube-proxy have both stopped, as when k3s exits. They send connections to pods that
     /// may be gone.
@@ -160,7 +160,8 @@ impl<'a> Candidates<'a> {
         now: Timestamp,
     ) -> Self {
         let nodes = list_candidates(names, snapshot, view, memory, now);
-        let index = NodeIndex::new(nodes.iter().map(|one| one.name));
+        let names: Vec<_> = nodes.iter().map(|one| one.name).collect();
+        let index = NodeIndex::new(names.iter().copied());
         // Some clusters have no kube-proxy at all.
         let has_kube_proxy = nodes.iter().any(|one| one.kube_proxy == Some(true));
         let with_proxy = NodeSet::of(&nodes, |one| !has_kube_proxy || one.kube_proxy != Some(false));
@@ -176,13 +177,13 @@ impl<'a> Candidates<'a> {
             excluded_vips: memory.excluded_vips.clone(),
             connected: NodeSet::of(&nodes, |one| one.rank.preference != Preference::Disconnected),
             with_proxy,
-            data_paths: memory.data_path_changes.classify(&nodes, snapshot, view),
+            data_paths: memory.data_path_changes.classify(&names, snapshot, view),
             stopped: NodeSet::of(&nodes, |one| one.is_down && one.kube_proxy == Some(false)),
             healthy: NodeSet::of(&nodes, Candidate::is_healthy),
             cordons: cordons(&nodes, view),
             blocked: blocked_nodes(snapshot, view, &index),
             links: view.bad_links.iter().map(|(interface, bad)| (interface, links(&nodes, bad))).collect(),
-            faults: Faults::new(nodes.iter().map(|one| one.name).collect(), view, memory, now),
+            faults: Faults::new(names, view, memory, now),
             index,
             nodes,
         }

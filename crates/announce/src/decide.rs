@@ -11,7 +11,7 @@ use crate::candidates::{Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
 use crate::layer2::{self, Layer2Decision, Layer2Spec};
 use crate::report::report;
 use crate::reporter::reports_for;
-use crate::return_path::{Arrivals, arrivals};
+use crate::return_path::{Arrivals, arrivals, ipv4_session_interfaces};
 use crate::vips::Vip;
 use crate::{Gateways, LocalView, Memory, Snapshot, WithholdCause, health};
 
@@ -36,6 +36,8 @@ pub struct Announcements {
     pub in_conflict: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     /// The interfaces of this node on which it could answer for a vip, or for another address of an Eip.
     pub interfaces: BTreeSet<InterfaceName>,
+    /// The interfaces on which this node would get packets for the IPv4 vips, whichever node announces them now.
+    pub ipv4_interfaces: BTreeSet<InterfaceName>,
     /// Where packets of clients arrive, for [`BadReturnPath`](crate::BadReturnPath).
     pub arrivals: Arrivals,
     pub gateways: Gateways,
@@ -84,6 +86,10 @@ pub(crate) fn decide_on(
     let mut withheld = std::mem::take(&mut layer2.withheld);
     withheld.extend(bgp.withheld.into_iter().filter(|(vip, _)| !layer2.covers(*vip)));
 
+    if vips.iter().any(|vip| vip.address.is_ipv4() && vip.in_bgp()) {
+        layer2.ipv4_interfaces.extend(ipv4_session_interfaces(view));
+    }
+
     Announcements {
         report: report(snapshot, view, &bgp.plan, &advertised, to_report, vips),
         arrivals: arrivals(&layer2.eip_interfaces, &bgp.plan, view),
@@ -98,6 +104,7 @@ pub(crate) fn decide_on(
         last_resort: layer2.last_resort,
         in_conflict: layer2.in_conflict,
         interfaces: layer2.interfaces,
+        ipv4_interfaces: layer2.ipv4_interfaces,
         clashes: layer2.clashes,
         bgp: bgp.plan,
     }

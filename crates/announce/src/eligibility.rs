@@ -37,7 +37,7 @@ enum Rule {
     Health,
     /// The network of the node works. If not, connections do not reach pods on other nodes.
     Network,
-    /// The node has kube-proxy's rules (`data_path.rs`). Without them, every new connection fails.
+    /// The node has kube-proxy's rules, and IP forwarding is on (`data_path.rs`). Otherwise, new connections fail.
     DataPath,
     /// The node is not drained.
     Drain,
@@ -554,7 +554,7 @@ impl<'a> EipRules<'a> {
         }
     }
 
-    /// The nodes that are preferred because others have lost kube-proxy's rules. `None` if all are equal.
+    /// The nodes that are preferred because others have a broken data path. `None` if all are equal.
     fn with_data_path<'c>(
         &self,
         candidates: &'c Candidates<'_>,

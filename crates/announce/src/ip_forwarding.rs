@@ -1,43 +1,61 @@
-//! Whether the kernel of this node forwards the packets of clients to pods.
-//!
-//! The result is only a warning. One hardening profile changes all nodes, and pods with `hostNetwork` still work.
+//! Whether the kernel of this node forwards the packets of clients to pods. `data_path.rs` decides which vips move
+//! because of the result.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ironlb_model::{InterfaceName, Interfaces, SpeakerReport};
+use ironlb_model::{Interfaces, IpFamily, SpeakerReport};
 
 use crate::{Announcements, other_proxy};
 
+// In IPv4, the interface on which a packet arrives decides, and `ip_forward` sets all interfaces. In IPv6, only `all`
+// decides (Documentation/networking/ip-sysctl.rst).
 const IP_FORWARD: &str = "net/ipv4/ip_forward";
+const IPV6_FORWARDING: &str = "net/ipv6/conf/all/forwarding";
 
-/// The sysctls that an administrator must set to 1, as paths below `/proc/sys`. `is_off` says whether a sysctl is 0.
+/// Where IP forwarding is off, although this node needs it.
 ///
-/// The vips of other nodes count too, so that the warning comes before a failover moves them here.
-#[must_use]
-pub fn disabled_forwarding(
-    decided: &Announcements,
-    report: &SpeakerReport,
-    interfaces: &Interfaces,
-    is_off: impl Fn(&str) -> bool,
-) -> Vec<String> {
-    if !has_kube_proxy(report, interfaces) {
-        return Vec::new();
-    }
+/// The vips of other nodes count too. So the result comes before a failover moves them here, and stays after they have left.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct IpForwarding {
+    /// The sysctls that an administrator must set to 1, as paths below `/proc/sys`.
+    pub sysctls: Vec<String>,
+    /// The families in which no interface of the clients forwards. This node is the last resort for them.
+    pub disabled: BTreeSet<IpFamily>,
+}
 
-    // In IPv4, the interface on which a packet arrives decides. In IPv6, only `all` does
-    // (Documentation/networking/ip-sysctl.rst).
-    let of_interfaces = ipv4_interfaces(decided).into_iter().map(|name| format!("net/ipv4/conf/{name}/forwarding"));
-    let mut sysctls: Vec<String> = of_interfaces.filter(|path| is_off(path)).collect();
-    if !sysctls.is_empty() && is_off(IP_FORWARD) {
-        // This one also covers the interfaces of the pods, which the replies need.
-        sysctls = vec![IP_FORWARD.to_owned()];
+impl IpForwarding {
+    /// `is_off` says whether a sysctl is 0.
+    #[must_use]
+    pub fn check(
+        decided: &Announcements,
+        report: &SpeakerReport,
+        interfaces: &Interfaces,
+        is_off: impl Fn(&str) -> bool,
+    ) -> Self {
+        let mut found = Self::default();
+        if !has_kube_proxy(report, interfaces) {
+            return found;
+        }
+
+        if vips(decided).any(IpAddr::is_ipv4) {
+            let paths = decided.ipv4_interfaces.iter().map(|name| format!("net/ipv4/conf/{name}/forwarding"));
+            let (off, on): (Vec<_>, Vec<_>) = paths.partition(|path| is_off(path));
+            // A node has no interface while its BGP sessions are down. That must not end the state.
+            let was_disabled = report.ip_forwarding_disabled.contains(&IpFamily::V4);
+            // `ip_forward` also covers the interfaces of the pods, which the replies need.
+            let needs_all = (!off.is_empty() || (was_disabled && on.is_empty())) && is_off(IP_FORWARD);
+            found.sysctls = if needs_all { vec![IP_FORWARD.to_owned()] } else { off };
+            if !found.sysctls.is_empty() && on.is_empty() {
+                found.disabled.insert(IpFamily::V4);
+            }
+        }
+        if vips(decided).any(IpAddr::is_ipv6) && is_off(IPV6_FORWARDING) {
+            found.sysctls.push(IPV6_FORWARDING.to_owned());
+            found.disabled.insert(IpFamily::V6);
+        }
+        found
     }
-    let ipv6 = "net/ipv6/conf/all/forwarding";
-    if vips(decided).any(IpAddr::is_ipv6) && is_off(ipv6) {
-        sysctls.push(ipv6.to_owned());
-    }
-    sysctls
 }
 
 fn vips(decided: &Announcements) -> impl Iterator<Item = &IpAddr> {
@@ -50,68 +68,97 @@ fn has_kube_proxy(report: &SpeakerReport, interfaces: &Interfaces) -> bool {
     !report.forwards.is_empty() || (report.kube_proxy == Some(true) && other_proxy(interfaces).is_none())
 }
 
-fn ipv4_interfaces(decided: &Announcements) -> BTreeSet<InterfaceName> {
-    let in_layer2 = decided.candidacies.iter().filter(|(vip, _)| vip.is_ipv4());
-    let mut names = BTreeSet::new();
-    names.extend(in_layer2.map(|(_, (name, _))| name.clone()));
-
-    if vips(decided).any(IpAddr::is_ipv4) {
-        let with_clients = decided.arrivals.iter().filter(|(_, clients)| clients.iter().any(IpAddr::is_ipv4));
-        names.extend(with_clients.map(|(name, _)| name.clone()));
-    }
-    names
-}
-
 #[cfg(test)]
 mod tests {
-    use ironlb_model::{IpFamily, Timestamp};
+    use ironlb_model::IpFamily::{V4, V6};
+    use ironlb_model::Timestamp;
 
     use super::*;
     use crate::site::{interface, interfaces, ip, node_name, site, vip};
     use crate::{LocalView, Memory, step};
 
-    const IPV4: &str = "net/ipv4/conf/eth0/forwarding";
+    const ETH0: &str = "net/ipv4/conf/eth0/forwarding";
 
     fn add_cilium(interfaces: &mut Interfaces) {
         interfaces.by_name.insert("cilium_host".into(), interface("cilium_host", &[]));
     }
 
+    fn lose_sessions(decided: &mut Announcements, _: &mut Interfaces) {
+        decided.ipv4_interfaces.clear();
+        decided.report.ip_forwarding_disabled.insert(V4);
+    }
+
     #[test]
     fn only_kube_proxy_needs_forwarding_and_only_in_families_with_vips() {
-        type Row = (&'static str, fn(&mut Announcements, &mut Interfaces), &'static [&'static str]);
-        let rows: [Row; 6] = [
-            ("IPv4", |_, _| (), &[IPV4]),
-            ("an Eip without vips", |decided, _| decided.candidacies.clear(), &[]),
-            (
-                "IPv6",
-                |decided, _| decided.candidacies = [(ip("fd00::1"), decided.candidacies[&vip(0)].clone())].into(),
-                &["net/ipv6/conf/all/forwarding"],
-            ),
-            ("no kube-proxy", |decided, _| decided.report.kube_proxy = Some(false), &[]),
-            ("Cilium answers the health check", |_, interfaces| add_cilium(interfaces), &[]),
-            (
-                "Cilium beside kube-proxy",
-                |decided, interfaces| {
-                    add_cilium(interfaces);
-                    decided.report.forwards.insert(IpFamily::V4);
+        struct Row {
+            name: &'static str,
+            change: fn(&mut Announcements, &mut Interfaces),
+            off: &'static [&'static str],
+            sysctls: &'static [&'static str],
+            disabled: &'static [IpFamily],
+        }
+        let broken =
+            Row { name: "IPv4", change: |_, _| (), off: &[ETH0, IPV6_FORWARDING], sysctls: &[ETH0], disabled: &[V4] };
+        let working = Row { sysctls: &[], disabled: &[], ..broken };
+        let rows = [
+            Row { name: "only the interface forwards", off: &[IP_FORWARD], ..working },
+            Row { name: "an Eip without vips", change: |decided, _| decided.candidacies.clear(), ..working },
+            Row {
+                name: "IPv6",
+                change: |decided, _| {
+                    decided.candidacies = [(ip("fd00::1"), decided.candidacies[&vip(0)].clone())].into()
                 },
-                &[IPV4],
-            ),
+                sysctls: &[IPV6_FORWARDING],
+                disabled: &[V6],
+                ..broken
+            },
+            Row {
+                name: "a second interface forwards",
+                change: |decided, _| decided.ipv4_interfaces.extend(["eth1".into()]),
+                disabled: &[],
+                ..broken
+            },
+            Row {
+                name: "no interface",
+                change: |decided, _| decided.ipv4_interfaces.clear(),
+                off: &[IP_FORWARD],
+                ..working
+            },
+            Row {
+                name: "the sessions end",
+                change: lose_sessions,
+                off: &[IP_FORWARD],
+                sysctls: &[IP_FORWARD],
+                ..broken
+            },
+            Row { name: "forwarding returns without sessions", change: lose_sessions, off: &[], ..working },
+            Row { name: "no kube-proxy", change: |decided, _| decided.report.kube_proxy = Some(false), ..working },
+            Row { name: "Cilium answers the health check", change: |_, interfaces| add_cilium(interfaces), ..working },
+            Row {
+                name: "Cilium beside kube-proxy",
+                change: |decided, interfaces| {
+                    add_cilium(interfaces);
+                    decided.report.forwards.insert(V4);
+                },
+                ..broken
+            },
+            broken,
         ];
 
-        for (name, change, expected) in rows {
+        for Row { name, change, off, sysctls, disabled } in rows {
             let mut view = LocalView {
                 interfaces: interfaces(0),
                 candidates: [node_name(0)].into(),
                 kube_proxy: Some(true),
                 ..LocalView::new(node_name(0))
             };
-
             let mut decided = step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
             change(&mut decided, &mut view.interfaces);
 
-            let found = disabled_forwarding(&decided, &decided.report, &view.interfaces, |path| path != IP_FORWARD);
-            assert_eq!(found, expected, "{name}");
+            let found = IpForwarding::check(&decided, &decided.report, &view.interfaces, |path| off.contains(&path));
+
+            assert_eq!(found.sysctls, sysctls, "{name}");
+            assert_eq!(Vec::from_iter(found.disabled), disabled, "{name}");
         }
     }
 
@@ -125,7 +172,10 @@ mod tests {
                 ..LocalView::new(node_name(node))
             };
             let decided = step(&site(3, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
-            assert_eq!(disabled_forwarding(&decided, &decided.report, &view.interfaces, |_| true), [IP_FORWARD]);
+
+            let found = IpForwarding::check(&decided, &decided.report, &view.interfaces, |_| true);
+
+            assert_eq!(found, IpForwarding { sysctls: vec![IP_FORWARD.to_owned()], disabled: [V4].into() });
         }
     }
 }

@@ -33,6 +33,7 @@ pub(crate) struct Layer2Decision {
     pub(crate) last_resort: BTreeSet<IpAddr>,
     pub(crate) in_conflict: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     pub(crate) interfaces: BTreeSet<InterfaceName>,
+    pub(crate) ipv4_interfaces: BTreeSet<InterfaceName>,
     /// The ends of the Eips' ranges, each with the interface on which this node would answer.
     pub(crate) eip_interfaces: Vec<(IpAddr, InterfaceName)>,
     pub(crate) withheld: Vec<(IpAddr, WithholdCause)>,
@@ -170,6 +171,9 @@ impl<'a> Round<'a> {
         // A vip may be outside every Eip: its Eip was deleted or has other addresses now.
         if !self.decision.interfaces.contains(interface) {
             self.decision.interfaces.insert(interface.clone());
+        }
+        if standing.vip.address.is_ipv4() && !self.decision.ipv4_interfaces.contains(interface) {
+            self.decision.ipv4_interfaces.insert(interface.clone());
         }
         if matches!(standing.refusal, Some(WithholdCause::InConflict { .. })) {
             self.decision.in_conflict.entry(interface.clone()).or_default().insert(standing.vip.address);

@@ -7,7 +7,7 @@
 //! - `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `boot`, `kube_proxy`: whether this node can already forward connections;
-//! - `proxy_table`: whether this node has lost the nftables table of kube-proxy;
+//! - `proxy_table`, `ip_forwarding`, `data_path`: whether a node passes no connection to a pod, and when vips leave it;
 //! - `gateways`, `return_path`: which way replies take, and whether the kernel of this node drops packets of clients;
 //! - `owners`, `forwarding`: which nodes may have connections to a vip, and whether other nodes can forward to them;
 //! - `takeover`: how the switch from OpenELB keeps connections and spreads the vips;
@@ -65,7 +65,7 @@ pub use drain::{Drain, drain};
 pub use forwarding::{blocked_paths, other_proxy};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
 pub use inputs::{Objects, without_pod_interfaces};
-pub use ip_forwarding::disabled_forwarding;
+pub use ip_forwarding::IpForwarding;
 pub use ironlb_model::ExcludeLabel;
 pub use local_view::{Established, LocalView, ProxyAnswer, ProxyProbe};
 pub use memory::Memory;

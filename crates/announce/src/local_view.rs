@@ -76,6 +76,8 @@ pub struct LocalView {
     pub kube_proxy: Option<bool>,
     /// The families in which the node has lost kube-proxy's nftables table.
     pub missing_proxy_rules: BTreeSet<IpFamily>,
+    /// The families in which the node passes no packets to pods, because IP forwarding is off.
+    pub ip_forwarding_disabled: BTreeSet<IpFamily>,
     /// The families in which this node forwards packets of connections that it does not know.
     pub forwards: BTreeSet<IpFamily>,
     /// The paths on which forwarded packets do not reach this node.
@@ -118,6 +120,7 @@ impl LocalView {
             wrong_answers: BTreeMap::new(),
             kube_proxy: None,
             missing_proxy_rules: BTreeSet::new(),
+            ip_forwarding_disabled: BTreeSet::new(),
             forwards: BTreeSet::new(),
             blocked_paths: BTreeSet::new(),
             is_returning: false,

@@ -35,6 +35,7 @@ pub(crate) fn report(
         ipvs: has_ipvs(&view.interfaces),
         kube_proxy: view.kube_proxy,
         missing_proxy_rules: view.missing_proxy_rules.clone(),
+        ip_forwarding_disabled: view.ip_forwarding_disabled.clone(),
         forwards: view.forwards.clone(),
         blocked_paths: view.blocked_paths.clone(),
         can_reach: view.can_reach.clone(),

@@ -41,13 +41,17 @@ pub(crate) fn arrivals(layer2: &[(IpAddr, InterfaceName)], bgp: &BgpPlan, view: 
     // IPv4 addresses sort first. IPv6 has no `rp_filter`.
     let advertises_ipv4 = bgp.vips.keys().next().is_some_and(IpAddr::is_ipv4);
     if advertises_ipv4 {
-        for session in view.established.values().filter(|session| session.families.contains(&IpFamily::V4)) {
-            if let Some(nic) = receiving_interface(session.local_address, &view.interfaces) {
-                all.entry(nic.name.clone()).or_default().insert(FAR);
-            }
+        for interface in ipv4_session_interfaces(view) {
+            all.entry(interface).or_default().insert(FAR);
         }
     }
     all
+}
+
+/// The interfaces of the established BGP sessions that carry IPv4 routes.
+pub(crate) fn ipv4_session_interfaces(view: &LocalView) -> impl Iterator<Item = InterfaceName> {
+    let sessions = view.established.values().filter(|session| session.families.contains(&IpFamily::V4));
+    sessions.filter_map(|session| Some(receiving_interface(session.local_address, &view.interfaces)?.name.clone()))
 }
 
 /// The interface with this address. `None` for the loopback or a dummy interface, because no packets arrive there.

@@ -98,6 +98,9 @@ pub struct SpeakerStatus {
     /// The families in which the node has lost kube-proxy's nftables table: `IPv4`, `IPv6`.
     #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub missing_proxy_rules: Option<Vec<String>>,
+    /// The families in which the node passes no packets to pods, because IP forwarding is off: `IPv4`, `IPv6`.
+    #[schemars(extend("maxItems" = MAX_FAMILIES))]
+    pub ip_forwarding_disabled: Option<Vec<String>>,
     /// The number of nodes from which this speaker receives hellos, including its own node.
     pub members_count: Option<i64>,
     /// The ID of the newest key with which this speaker authenticates its hellos. The ID is not secret.
@@ -160,6 +163,7 @@ impl SpeakerStatus {
         cut(&mut self.gateways, MAX_GATEWAYS);
         cut(&mut self.unusable_gateways, MAX_GATEWAYS);
         cut(&mut self.missing_proxy_rules, MAX_FAMILIES);
+        cut(&mut self.ip_forwarding_disabled, MAX_FAMILIES);
         cut(&mut self.withheld, MAX_WITHHELD.min(longest));
         cut(&mut self.conflicts, MAX_CONFLICTS);
         cut(&mut self.conditions, MAX_CONDITIONS);

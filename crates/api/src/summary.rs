@@ -55,6 +55,9 @@ pub struct SummaryStatus {
     /// The families in which the node has lost kube-proxy's nftables table: `IPv4`, `IPv6`.
     #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub missing_proxy_rules: Option<Vec<String>>,
+    /// The families in which the node passes no packets to pods, because IP forwarding is off: `IPv4`, `IPv6`.
+    #[schemars(extend("maxItems" = MAX_FAMILIES))]
+    pub ip_forwarding_disabled: Option<Vec<String>>,
     /// The Eips whose `spec.gateways` the node cannot use.
     #[schemars(extend("maxItems" = MAX_GATEWAYS))]
     pub unusable_gateways: Option<Vec<String>>,
@@ -104,6 +107,7 @@ impl SummaryStatus {
         cut(&mut self.other_addresses, MAX_OTHER_ADDRESSES);
         cut(&mut self.unusable_gateways, MAX_GATEWAYS);
         cut(&mut self.missing_proxy_rules, MAX_FAMILIES);
+        cut(&mut self.ip_forwarding_disabled, MAX_FAMILIES);
         cut(&mut self.recently_owned, MAX_RECENTLY_OWNED.min(2 * longest));
         cut(&mut self.failed_probes, MAX_WITHHELD);
         cut(&mut self.answered_by_other_node, MAX_WITHHELD);

@@ -133,14 +133,17 @@ impl OwnedVip<'_> {
         if !has_endpoint {
             return Some(Obstacle::NoLocalEndpoint.to_string());
         }
+        let report = self.snapshot.speakers.get(&node.name)?;
         let cause = if node.excluded && self.exclude_label == ExcludeLabel::Strict {
             "it is excluded from load balancing, and speaker.excludeLabel is strict"
         } else if !self.is_on_lan(node) {
             "it has no working interface that the Eip allows on this LAN"
         } else if node.network_unavailable {
             "its network is unavailable"
-        } else if self.lacks_proxy_rules(self.snapshot.speakers.get(&node.name)?) {
+        } else if report.missing_proxy_rules.contains(&IpFamily::of(self.address)) {
             "kube-proxy's nftables table is missing; restart kube-proxy there"
+        } else if report.ip_forwarding_disabled.contains(&IpFamily::of(self.address)) {
+            "IP forwarding is off"
         } else if node.ready {
             // The report of a node that has just died is still current.
             failure_of(self.snapshot, &node.name)?
@@ -156,15 +159,12 @@ impl OwnedVip<'_> {
         if self.interface.is_some_and(|own| has_subnet_of(own, self.address)) && !is_on_subnet {
             return Some("the node that could take over is not on the subnet of the address");
         }
-        // An owner without kube-proxy's rules hands over even to a drained node.
-        if node.drain.is_some() && !self.lacks_proxy_rules(self.owner) {
+        // An owner that passes no connection to a pod hands over even to a drained node.
+        let mut broken = self.owner.missing_proxy_rules.union(&self.owner.ip_forwarding_disabled);
+        if node.drain.is_some() && !broken.any(|family| *family == IpFamily::of(self.address)) {
             return Some("the node that could take over is drained");
         }
         None
-    }
-
-    fn lacks_proxy_rules(&self, report: &SpeakerReport) -> bool {
-        report.missing_proxy_rules.contains(&IpFamily::of(self.address))
     }
 
     /// True if the node could answer on the owner's LAN. Interfaces without a subnet count as one LAN.

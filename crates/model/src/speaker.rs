@@ -255,6 +255,8 @@ pub struct SpeakerReport {
     pub kube_proxy: Option<bool>,
     /// The families in which the node has lost kube-proxy's nftables table.
     pub missing_proxy_rules: BTreeSet<IpFamily>,
+    /// The families in which the node passes no packets to pods, because IP forwarding is off.
+    pub ip_forwarding_disabled: BTreeSet<IpFamily>,
     /// For each `can_reach:` target of an Eip: the interface of the node's route to it.
     pub can_reach: BTreeMap<IpAddr, InterfaceName>,
     /// The default gateways of the node.

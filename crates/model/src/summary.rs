@@ -33,6 +33,8 @@ pub struct SpeakerSummary {
     pub kube_proxy: Option<bool>,
     /// The families in which the node has lost kube-proxy's nftables table.
     pub missing_proxy_rules: BTreeSet<IpFamily>,
+    /// The families in which the node passes no packets to pods, because IP forwarding is off.
+    pub ip_forwarding_disabled: BTreeSet<IpFamily>,
     /// The Eips whose gateways the node cannot use.
     pub unusable_gateways: BTreeSet<EipName>,
     /// The ID of the speaker's newest key.
@@ -101,6 +103,7 @@ impl From<&SpeakerReport> for SpeakerSummary {
             other_addresses: report.other_addresses.clone(),
             kube_proxy: report.kube_proxy,
             missing_proxy_rules: report.missing_proxy_rules.clone(),
+            ip_forwarding_disabled: report.ip_forwarding_disabled.clone(),
             unusable_gateways: report.unusable_gateways.keys().cloned().collect(),
             key_id: report.key_id.clone(),
             recently_owned: report.recently_owned.iter().chain(report.owned.keys()).copied().collect(),

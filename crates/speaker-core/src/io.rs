@@ -29,6 +29,8 @@ pub struct LocalFacts {
     pub proxy_answers: BTreeMap<ProxyProbe, ProxyAnswer>,
     pub kube_proxy: Option<bool>,
     pub missing_proxy_rules: BTreeSet<IpFamily>,
+    /// `None` before the first check.
+    pub ip_forwarding_disabled: Option<BTreeSet<IpFamily>>,
     pub forwards: BTreeSet<IpFamily>,
     pub receives_forwarded: bool,
     pub blocked_paths: BTreeSet<BlockedPath>,

@@ -1,18 +1,18 @@
 //! The slow work of the speaker, outside the thread of the hellos: it makes snapshots, looks up routes, exports the
 //! routes of each BGP session, and builds and writes statuses and files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{BadReturnPath, FullSnapshot, KernelPaths, Objects, disabled_forwarding, served_families};
+use ironlb_announce::{BadReturnPath, FullSnapshot, IpForwarding, KernelPaths, Objects, served_families};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{SpeakerLease, Stores, send_if_changed};
 use ironlb_layer2::Layer2;
-use ironlb_model::{NodeName, ReducedEndpoints, Reducer, Settings, Timestamp, WallTime};
+use ironlb_model::{IpFamily, NodeName, ReducedEndpoints, Reducer, Settings, Timestamp, WallTime};
 use ironlb_speaker_core::{Decision, Input, LocalFacts, pause_after};
 use ironlb_telemetry::Pings;
 use tokio::sync::{mpsc, watch};
@@ -73,6 +73,8 @@ struct Worker {
     /// `None` while this speaker does not announce.
     decision: Option<Arc<Decision>>,
     losses: Losses,
+    /// See [`LocalFacts::ip_forwarding_disabled`].
+    ip_forwarding_disabled: Option<BTreeSet<IpFamily>>,
     warnings: Warnings,
 }
 
@@ -88,6 +90,7 @@ pub(crate) async fn run(context: Context) {
         reducer: Reducer::default(),
         decision: None,
         losses: Losses::default(),
+        ip_forwarding_disabled: None,
         warnings: Warnings::default(),
     };
 
@@ -126,7 +129,9 @@ pub(crate) async fn run(context: Context) {
                 this.write();
             }
             kernel = &mut kernel_paths => {
+                let disabled_before = this.ip_forwarding_disabled.clone();
                 this.update_warnings(&kernel);
+                has_changed |= this.ip_forwarding_disabled != disabled_before;
                 has_changed |= this.routes.renew(clock::now()).await;
                 kernel_paths.set(this.read_kernel_paths());
             }
@@ -204,6 +209,7 @@ impl Worker {
             proxy_answers: context.kube_proxy.answers(),
             kube_proxy: context.kube_proxy.works(),
             missing_proxy_rules: context.kube_proxy.lost_rules().cause().cloned().unwrap_or_default(),
+            ip_forwarding_disabled: self.ip_forwarding_disabled.clone(),
             stale_since,
             last_contact,
             booted: WallTime(clock::boot_time().as_secs().cast_signed()),
@@ -291,11 +297,15 @@ impl Worker {
     fn check_ip_forwarding(&mut self) -> bool {
         let Some(decision) = &self.decision else { return false };
         let is_off = |path: &str| return_path::read_sysctl(path) == Some(0);
-        let disabled =
-            disabled_forwarding(&decision.step.announcements, &decision.report.shared, &decision.interfaces, is_off);
-        let has_changed = self.warnings.disabled_forwarding.set((!disabled.is_empty()).then(|| disabled.join(", ")));
+        let IpForwarding { sysctls, disabled } =
+            IpForwarding::check(&decision.step.announcements, &decision.report.shared, &decision.interfaces, is_off);
+        self.ip_forwarding_disabled = Some(disabled);
+        let has_changed = self.warnings.disabled_forwarding.set((!sysctls.is_empty()).then(|| sysctls.join(", ")));
         if has_changed && let Some(sysctls) = self.warnings.disabled_forwarding.cause() {
-            warn!(sysctls, "IP forwarding is off, so clients reach no pod through this node; still announcing");
+            let families = self.ip_forwarding_disabled.as_ref();
+            let action =
+                if families.is_some_and(BTreeSet::is_empty) { "still announcing" } else { "preferring other nodes" };
+            warn!(sysctls, "IP forwarding is off, so clients reach no pod through this node; {action}");
         }
         has_changed
     }

@@ -35,7 +35,7 @@ pub struct VipRoute {
     /// True if this node is drained. Routers then prefer other routes. A plain cordon does not do that, because open
     /// connections do not survive a move to another subnet.
     pub is_drained: bool,
-    /// True if this node cannot reach the endpoints on other nodes, or has lost kube-proxy's rules. Routers then use
+    /// True if this node cannot reach the endpoints on other nodes, or has a broken data path. Routers then use
     /// its route only if they have no other.
     pub is_last_resort: bool,
     /// True if the route only lasts while a terminating pod serves. Routers use it until the node of the new pod
@@ -197,9 +197,9 @@ impl<'a> Inputs<'a> {
         let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
         let Judgment { eip, mut nodes, .. } = judgment;
 
-        // Even a drained node does not leave its route to nodes without kube-proxy's rules.
+        // Even a drained node does not leave its route to nodes with a broken data path.
         let family = IpFamily::of(vip.address);
-        if let Some(preferred) = candidates.data_paths.get(&family).and_then(|rules| rules.preferred_in_bgp(own)) {
+        if let Some(preferred) = candidates.data_paths.get(&family).and_then(|paths| paths.preferred_in_bgp(own)) {
             nodes.intersect(preferred);
         }
 
@@ -229,11 +229,11 @@ impl<'a> Inputs<'a> {
         })
     }
 
-    /// True if this node has lost kube-proxy's rules, and another node that can advertise the vip has not.
+    /// True if the data path of this node is broken, and works on another node that can advertise the vip.
     fn lacks_data_path(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
         let family = IpFamily::of(vip.address);
-        let Some(rules) = self.candidates.data_paths.get(&family) else { return false };
-        let Some(successors) = rules.successors_of(own) else { return false };
+        let Some(paths) = self.candidates.data_paths.get(&family) else { return false };
+        let Some(successors) = paths.successors_of(own) else { return false };
         // Sharing may have narrowed `nodes` to this node, while the others no longer do so.
         let mut able = successors.iter().filter(|n| nodes.contains(*n) || vip.holders.may_need_different_nodes());
         able.any(|n| self.candidates.nodes[n].has_routes(eip, family))

@@ -190,11 +190,11 @@ reasons! {
              node's kernel answers ARP or NDP for it, so clients may reach the wrong node.",
             "Follow the instructions in the message.",
             "eip.md#use-an-address-of-a-node";
-        IpForwardingDisabled: Warning, "IP forwarding is off on the node, so it announces addresses and answers ping, \
+        IpForwardingDisabled: Warning, "IP forwarding is off on the node, so it answers ping for its addresses, \
              but passes no connection to a pod.",
             "Set each sysctl in the message to 1; `net.ipv4.ip_forward=1` sets it for all IPv4 interfaces. Then find \
-             what turned it off, such as a file in `/etc/sysctl.d`. To move the addresses away first, run `kubectl \
-             annotate node NODE ironlb.io/drain=true`.";
+             what turned it off, such as a file in `/etc/sysctl.d`. Until then, ironlb prefers other nodes, unless \
+             forwarding is off on only some of the interfaces that get the traffic of clients.";
         DefaultRouteMissing: Warning, "The node announces addresses, but lacks the default route that other nodes \
              have, so it cannot reply to clients behind a router.",
             "Restore the node's default route. If an IPv6 route comes from router advertisements, set \

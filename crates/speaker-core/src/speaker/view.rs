@@ -18,8 +18,10 @@ impl Speaker {
             self.facts.clone();
         let wrong_answers = self.lans.values().flat_map(Lan::wrong_answers);
 
-        // Other nodes must not remove this one from their rings during an upgrade.
-        let last_report = if self.facts.rules_pending { snapshot.speakers.get(&self.config.node) } else { None };
+        // An upgrade must neither remove this node from the rings of others, nor attract traffic that it drops.
+        let own_report = snapshot.speakers.get(&self.config.node);
+        let last_report = if self.facts.rules_pending { own_report } else { None };
+        let reported_as_disabled = own_report.map(|report| report.ip_forwarding_disabled.clone());
         let forwards = last_report.map_or(&self.facts.forwards, |report| &report.forwards);
 
         let candidates = self.candidates(snapshot);
@@ -50,6 +52,12 @@ impl Speaker {
             answered_by_others: self.answered_by_others(),
             kube_proxy,
             missing_proxy_rules: self.facts.missing_proxy_rules.clone(),
+            ip_forwarding_disabled: self
+                .facts
+                .ip_forwarding_disabled
+                .clone()
+                .or(reported_as_disabled)
+                .unwrap_or_default(),
             exclude_label: self.exclude_label,
         }
     }

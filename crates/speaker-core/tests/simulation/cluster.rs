@@ -185,6 +185,8 @@ pub(crate) struct Node {
     fails_health_check: bool,
     /// See [`Fault::ProxyTable`].
     pub(crate) lacks_proxy_table: bool,
+    /// See [`Fault::IpForwarding`].
+    pub(crate) lacks_ip_forwarding: bool,
     /// See [`Fault::Starve`].
     pub(crate) is_starved: bool,
     /// True during each pause of a starved node.

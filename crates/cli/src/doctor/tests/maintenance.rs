@@ -102,12 +102,28 @@ fn node_without_the_rules_of_kube_proxy_cannot_take_over() {
 }
 
 #[test]
-fn owner_without_the_rules_of_kube_proxy_hands_over_to_a_drained_node() {
-    let mut facts = with_owner(&annotated(), &json!({"Node n1": annotated()}));
+fn owner_with_a_broken_data_path_hands_over_to_a_drained_node() {
+    for break_path in [lose_proxy_rules, disable_ip_forwarding] {
+        let mut facts = with_owner(&annotated(), &json!({"Node n1": annotated()}));
 
-    lose_proxy_rules(&mut facts, "n2");
+        break_path(&mut facts, "n2");
 
-    assert_advice(&facts, &["wait until"]);
+        assert_advice(&facts, &["wait until"]);
+    }
+}
+
+fn disable_ip_forwarding(facts: &mut ClusterFacts, node: &str) {
+    Arc::make_mut(facts.snapshot.speakers.get_mut(&node.into()).unwrap()).ip_forwarding_disabled =
+        [IpFamily::V4].into();
+}
+
+#[test]
+fn node_without_ip_forwarding_cannot_take_over() {
+    let mut facts = with_owner(&annotated(), &json!({}));
+
+    disable_ip_forwarding(&mut facts, "n1");
+
+    assert_advice(&facts, &["n1: IP forwarding is off", DOWN]);
 }
 
 #[test]

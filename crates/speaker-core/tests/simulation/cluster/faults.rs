@@ -71,6 +71,8 @@ pub(crate) enum Fault {
     Health(u32, bool),
     /// A node has kube-proxy's nftables table, or not. Unlike in a real cluster, a change of a pod does not restore it.
     ProxyTable(u32, bool),
+    /// IP forwarding is on for all interfaces of a node, or for none.
+    IpForwarding(u32, bool),
 }
 
 impl Fault {
@@ -261,6 +263,7 @@ impl Cluster {
             Fault::ControlPlane(runs) => self.has_api_server = runs,
             Fault::Router(answers) => self.has_router = answers,
             Fault::ProxyTable(node, has_it) => self.node_mut(node).lacks_proxy_table = !has_it,
+            Fault::IpForwarding(node, is_on) => self.node_mut(node).lacks_ip_forwarding = !is_on,
             Fault::Health(node, passes) => {
                 self.node_mut(node).fails_health_check = !passes;
                 self.each_of(node, |cluster, pid| {

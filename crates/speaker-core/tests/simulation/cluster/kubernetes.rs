@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{FullSnapshot, ProxyStatus, served_families};
+use ironlb_announce::{FullSnapshot, IpForwarding, ProxyStatus, served_families};
 use ironlb_model::{Endpoint, Endpoints, IpFamily, PodAddress, Port, SliceTargets, Transport};
 
 use super::{Bug, CLUSTER, Cluster, Event, Message, Pid};
@@ -142,7 +142,7 @@ impl Cluster {
     pub(super) fn tick_kubernetes(&mut self) {
         for pid in 0..self.processes.len() {
             self.watch(pid, 0);
-            self.look_up_proxy_table(pid);
+            self.check_data_path(pid);
             self.write_report(pid);
         }
         for node in self.all() {
@@ -156,9 +156,10 @@ impl Cluster {
         }
     }
 
-    fn look_up_proxy_table(&mut self, pid: Pid) {
+    fn check_data_path(&mut self, pid: Pid) {
         let node = self.processes[pid].node;
         let (has_table, now) = (!self.node(node).lacks_proxy_table, self.local(node));
+        let lacks_ip_forwarding = self.node(node).lacks_ip_forwarding;
         // Each speaker has another phase.
         let tick = u128::from(self.millis()) / TICK.as_millis() + 7 * pid as u128;
         let process = &mut self.processes[pid];
@@ -172,8 +173,14 @@ impl Cluster {
             tables.record_lookup(family, has_table, now);
         }
         tables.record_status(ProxyStatus::HealthyWithNftables, now);
-        if process.facts.missing_proxy_rules != tables.confirmed {
+        let IpForwarding { disabled, .. } =
+            IpForwarding::check(&decision.step.announcements, &decision.report.shared, &decision.interfaces, |_| {
+                lacks_ip_forwarding
+            });
+        let has_changed = disabled != decision.report.shared.ip_forwarding_disabled;
+        if has_changed || process.facts.missing_proxy_rules != tables.confirmed {
             process.facts.missing_proxy_rules.clone_from(&tables.confirmed);
+            process.facts.ip_forwarding_disabled = Some(disabled);
             self.tell(pid, 0, Message::Facts);
         }
     }

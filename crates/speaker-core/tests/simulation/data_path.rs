@@ -1,4 +1,4 @@
-//! Nodes that lose kube-proxy's nftables table, as after `nft flush ruleset`.
+//! Nodes that lose kube-proxy's nftables table, as after `nft flush ruleset`, and nodes without IP forwarding.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +11,9 @@ use crate::{WIRE, judge, measure};
 
 /// The ways in which a user moves the vips away from a node.
 const REQUESTS: [fn(u32, bool) -> Fault; 3] = [Fault::Drain, Fault::Cordon, Fault::Exclude];
+
+/// The ways in which the data path of a node breaks.
+const BREAKS: [fn(u32, bool) -> Fault; 2] = [Fault::ProxyTable, Fault::IpForwarding];
 
 /// The nodes that get the traffic: the owner in Layer 2, or the nodes with the shortest AS path.
 fn receivers(cluster: &Cluster) -> BTreeSet<u32> {
@@ -63,15 +66,15 @@ fn route_is_lowered_and_not_withdrawn_until_the_table_is_back() {
 }
 
 #[test]
-fn lost_table_counts_more_than_a_drain_a_cordon_and_the_label() {
-    for start in [started, started_with_bgp] {
+fn broken_data_path_counts_more_than_a_drain_a_cordon_and_the_label() {
+    for (start, path) in [started, started_with_bgp].into_iter().flat_map(|start| BREAKS.map(|path| (start, path))) {
         for request in REQUESTS.map(|request| request(1, true)) {
             let mut cluster = start(2, 1);
             cluster.fault(request.clone());
             cluster.run(15_000);
             assert_eq!(receivers(&cluster), [0].into(), "{request:?}");
 
-            cluster.fault(Fault::ProxyTable(0, false));
+            cluster.fault(path(0, false));
             cluster.run(60_000);
             assert_eq!(receivers(&cluster), [1].into(), "{request:?}");
 
@@ -83,20 +86,54 @@ fn lost_table_counts_more_than_a_drain_a_cordon_and_the_label() {
 }
 
 #[test]
-fn nothing_moves_if_all_nodes_lose_the_table_or_get_it_back_within_ten_seconds() {
-    for start in [started, started_with_bgp] {
+fn nothing_moves_if_the_data_paths_of_all_nodes_break_or_return_within_ten_seconds() {
+    for (start, path) in [started, started_with_bgp].into_iter().flat_map(|start| BREAKS.map(|path| (start, path))) {
         for first in 0..3 {
             let mut cluster = start(3, first.into());
             cluster.fault(Fault::Cordon(2, true));
             cluster.run(15_000);
 
-            for has_table in [false, true] {
+            for works in [false, true] {
                 for node in cluster.all() {
-                    cluster.fault_after(if node == first { 0 } else { 10_000 }, Fault::ProxyTable(node, has_table));
+                    cluster.fault_after(if node == first { 0 } else { 10_000 }, path(node, works));
                 }
                 assert_nothing_moves(&mut cluster, 90_000);
             }
         }
+    }
+}
+
+#[test]
+fn traffic_leaves_a_node_without_ip_forwarding_after_the_wait_and_stays_away_during_an_upgrade() {
+    for start in [started, started_with_bgp] {
+        let mut cluster = start(3, 1);
+        let broken = receivers(&cluster).pop_first().unwrap();
+
+        cluster.fault(Fault::IpForwarding(broken, false));
+        assert_nothing_moves(&mut cluster, 19_000);
+        cluster.run(11_000);
+
+        assert!(!receivers(&cluster).contains(&broken));
+        cluster.fault(Fault::Start(broken));
+        assert_nothing_moves(&mut cluster, 60_000);
+    }
+}
+
+/// The cordoned node advertises nothing, so its state must not depend on its routes.
+#[test]
+fn drain_sends_nothing_to_a_cordoned_node_without_ip_forwarding_until_that_is_on() {
+    for start in [started, started_with_bgp] {
+        let mut cluster = start(2, 1);
+        cluster.fault(Fault::Cordon(1, true));
+        cluster.fault_after(15_000, Fault::IpForwarding(1, false));
+        cluster.run(45_000);
+
+        cluster.fault(Fault::Drain(0, true));
+        assert_nothing_moves(&mut cluster, 90_000);
+
+        cluster.fault(Fault::IpForwarding(1, true));
+        cluster.run(35_000);
+        assert_eq!(receivers(&cluster), [1].into());
     }
 }
 
