@@ -591,6 +591,40 @@ fn route_before_withdrawal_has_graceful_shutdown() {
 }
 
 #[test]
+fn route_that_is_left_to_better_nodes_has_a_longer_path_only_in_ebgp() {
+    struct Row {
+        name: &'static str,
+        change: fn(&mut ironlb_model::Node),
+        /// The first nodes get the change.
+        nodes: u32,
+        peer_as: u32,
+        prepended: usize,
+    }
+    let cordon = Row { name: "cordon", change: |node| node.cordoned = true, nodes: 1, peer_as: 65001, prepended: 3 };
+    let rows = [
+        Row { name: "label", change: |node| node.excluded = true, ..cordon },
+        Row { name: "iBGP", peer_as: 65000, prepended: 0, ..cordon },
+        Row { name: "no better node", nodes: 3, prepended: 0, ..cordon },
+        cordon,
+    ];
+
+    for Row { name, change, nodes, peer_as, prepended } in rows {
+        let mut snapshot = bgp_site(3, 1);
+        put_peer(&mut snapshot, "leaf1", peering("192.0.2.254", peer_as));
+        let (view, mut memory) = (view(0, 3), Memory::default());
+        let mut path_length = |snapshot: &Snapshot| {
+            let plan = decide_for(snapshot, &view, &mut memory, at(1)).bgp;
+            plan.routes("leaf1", None, &snapshot.nodes, &node_name(0)).values().next().unwrap().as_path.len()
+        };
+        let before = path_length(&snapshot);
+
+        (0..nodes).for_each(|node| edit_node(&mut snapshot, node, change));
+
+        assert_eq!(path_length(&snapshot), before + prepended, "{name}");
+    }
+}
+
+#[test]
 fn weighted_route_has_the_number_of_local_pods() {
     let mut snapshot = bgp_site(3, 1);
     edit_eip(&mut snapshot, |eip| eip.routes.weighted = true);
