@@ -6,9 +6,12 @@ use ironlb_model::{BlockedPath, InterfaceName, Interfaces};
 
 use crate::Snapshot;
 
+/// An interface that a node has only in Calico's eBPF mode.
+pub(crate) const CALICO_EBPF: &str = "bpfin.cali";
+
 /// The network plugins that can handle Services before kube-proxy does, each with an interface that shows it.
 pub(crate) const OTHER_PROXIES: [(&str, &str); 3] =
-    [("Cilium", "cilium_host"), ("Calico's eBPF mode", "bpfin.cali"), ("Antrea", "antrea-gw0")];
+    [("Cilium", "cilium_host"), ("Calico's eBPF mode", CALICO_EBPF), ("Antrea", "antrea-gw0")];
 
 /// The network plugin that may bypass the rules. The node still forwards packets, but a cordon must not rely on that.
 #[must_use]

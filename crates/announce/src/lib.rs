@@ -70,7 +70,7 @@ pub use ironlb_model::ExcludeLabel;
 pub use local_view::{Established, LocalView, ProxyAnswer, ProxyProbe};
 pub use memory::Memory;
 pub use owners::Owners;
-pub use proxy_table::{MissingProxyTables, ProxyStatus, served_families};
+pub use proxy_table::{MissingProxyTables, ProxyStatus, replaces_proxy_table, served_families};
 pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};

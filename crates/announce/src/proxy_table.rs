@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, SpeakerReport, Timestamp};
+use ironlb_model::{InterfaceName, Interfaces, IpFamily, SpeakerReport, Timestamp};
 
+use crate::forwarding::CALICO_EBPF;
 use crate::{Announcements, WithholdCause};
 
 /// Chosen: a kube-proxy that starts is healthy before its first sync, and the report still comes within a minute.
@@ -34,11 +35,19 @@ fn can_move_here(cause: &WithholdCause) -> bool {
     )
 }
 
+/// True if the network plugin deletes kube-proxy's table on purpose, and serves the Services itself.
+///
+/// Cilium and Antrea do not count, because a node has their interfaces also if kube-proxy does the work.
+#[must_use]
+pub fn replaces_proxy_table(interfaces: &Interfaces) -> bool {
+    interfaces.by_name.contains_key(&InterfaceName::from(CALICO_EBPF))
+}
+
 /// What kube-proxy says about itself while its table is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProxyStatus {
     HealthyWithNftables,
-    /// The proxy needs no such table.
+    /// The node needs no such table.
     OtherMode,
     /// A request has failed, or the proxy is unhealthy.
     Unknown,

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
@@ -14,10 +15,10 @@ use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use ironlb_announce::{MissingProxyTables, ProxyAnswer, ProxyProbe, ProxyStatus};
+use ironlb_announce::{MissingProxyTables, ProxyAnswer, ProxyProbe, ProxyStatus, replaces_proxy_table};
 use ironlb_host::{clock, essential_task};
 use ironlb_k8s::send_if_changed;
-use ironlb_model::IpFamily;
+use ironlb_model::{Interfaces, IpFamily};
 use ironlb_nftables_rules::{ProxyMode, ProxySettings};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -83,7 +84,7 @@ pub(crate) struct KubeProxy {
 }
 
 impl KubeProxy {
-    pub(crate) fn start(tasks: &mut JoinSet<&'static str>) -> Self {
+    pub(crate) fn start(interfaces: watch::Receiver<Arc<Interfaces>>, tasks: &mut JoinSet<&'static str>) -> Self {
         let (probes, asked) = watch::channel(BTreeSet::new());
         let (answered, answers) = watch::channel(Answers::new());
         tasks.spawn(async move {
@@ -100,7 +101,7 @@ impl KubeProxy {
         let (families, needed) = watch::channel(BTreeSet::new());
         let (found, lost_rules) = watch::channel(LostRules::default());
         tasks.spawn(async move {
-            check_tables(needed, found).await;
+            check_tables(needed, interfaces, found).await;
             "kube-proxy table checks"
         });
         Self { probes, answers, works, families, lost_rules }
@@ -201,7 +202,11 @@ async fn is_healthy(addresses: &[SocketAddr]) -> bool {
 }
 
 /// Runs until the speaker drops its end of the channel.
-async fn check_tables(families: watch::Receiver<BTreeSet<IpFamily>>, lost_rules: watch::Sender<LostRules>) {
+async fn check_tables(
+    families: watch::Receiver<BTreeSet<IpFamily>>,
+    interfaces: watch::Receiver<Arc<Interfaces>>,
+    lost_rules: watch::Sender<LostRules>,
+) {
     let mut tables = MissingProxyTables::default();
     while timeout(BETWEEN_LOOKUPS, lost_rules.closed()).await.is_err() {
         let wanted = tables.to_look_up(&families.borrow());
@@ -214,7 +219,8 @@ async fn check_tables(families: watch::Receiver<BTreeSet<IpFamily>>, lost_rules:
         }
         let now = clock::now();
         if !tables.overdue(now).is_empty() {
-            tables.record_status(read_status(METRICS, HEALTH, BETWEEN_LOOKUPS).await, now);
+            let interfaces = Arc::clone(&interfaces.borrow());
+            tables.record_status(read_status(&interfaces, METRICS, HEALTH, BETWEEN_LOOKUPS).await, now);
         }
 
         if tables.confirmed.is_empty() {
@@ -226,7 +232,15 @@ async fn check_tables(families: watch::Receiver<BTreeSet<IpFamily>>, lost_rules:
 }
 
 /// Asks kube-proxy now. Its last known settings would also apply to a proxy that has replaced it.
-async fn read_status(metrics: &[SocketAddr], health: &[SocketAddr], within: Duration) -> ProxyStatus {
+async fn read_status(
+    interfaces: &Interfaces,
+    metrics: &[SocketAddr],
+    health: &[SocketAddr],
+    within: Duration,
+) -> ProxyStatus {
+    if replaces_proxy_table(interfaces) {
+        return ProxyStatus::OtherMode;
+    }
     let Some((200, mode)) = get(metrics, "/proxyMode", within).await else { return ProxyStatus::Unknown };
     if mode.trim() != "nftables" {
         return ProxyStatus::OtherMode;
@@ -417,7 +431,7 @@ mod tests {
         let unused = TcpSocket::new_v4().unwrap();
         unused.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let mut tasks = JoinSet::new();
-        let mut kube_proxy = KubeProxy::start(&mut tasks);
+        let mut kube_proxy = KubeProxy::start(watch::channel(Arc::default()).1, &mut tasks);
         kube_proxy.ask([probe(address), probe(unused.local_addr().unwrap())].into());
         answer_until(&mut kube_proxy, &listener, "503 Service Unavailable", (probe(address), ProxyAnswer::NotYet))
             .await;
@@ -494,14 +508,21 @@ mod tests {
         struct Row {
             mode: &'static str,
             livez: u16,
+            interface: &'static str,
             expected: ProxyStatus,
         }
+        let usual = Row { mode: "nftables", livez: 200, interface: "eth0", expected: ProxyStatus::HealthyWithNftables };
 
-        for Row { mode, livez, expected } in [
-            Row { mode: "nftables", livez: 200, expected: ProxyStatus::HealthyWithNftables },
-            Row { mode: "nftables", livez: 503, expected: ProxyStatus::Unknown },
-            Row { mode: "iptables", livez: 200, expected: ProxyStatus::OtherMode },
+        for Row { mode, livez, interface, expected } in [
+            Row { livez: 503, expected: ProxyStatus::Unknown, ..usual },
+            Row { mode: "iptables", expected: ProxyStatus::OtherMode, ..usual },
+            Row { interface: "bpfin.cali", expected: ProxyStatus::OtherMode, ..usual },
+            Row { interface: "bpfin.cali", livez: 503, expected: ProxyStatus::OtherMode, ..usual },
+            Row { interface: "cilium_host", ..usual },
+            usual,
         ] {
+            let mut interfaces = Interfaces::default();
+            interfaces.by_name.insert(interface.into(), ironlb_testkit::site::interface(interface, &[]));
             let (listener, address) = listener().await;
             tokio::spawn(async move {
                 loop {
@@ -511,9 +532,9 @@ mod tests {
                 }
             });
 
-            let found = read_status(&[address], &[address], Duration::from_mins(1)).await;
+            let found = read_status(&interfaces, &[address], &[address], Duration::from_mins(1)).await;
 
-            assert_eq!(found, expected, "{mode}, {livez}");
+            assert_eq!(found, expected, "{mode}, {livez}, {interface}");
         }
     }
 

@@ -139,7 +139,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         hello_keys: hello_keys.clone(),
         layer2: Arc::clone(&layer2),
         bgp,
-        kube_proxy: KubeProxy::start(&mut tasks),
+        kube_proxy: KubeProxy::start(layer2.interfaces(), &mut tasks),
         rules,
         jobs: job_queue,
         lost: losses,
