@@ -64,7 +64,9 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         identity: identity(&pod_name)?,
         timing: Timing::default().check()?,
     };
-    let leadership = Leadership::start(clients.lease.clone(), candidacy, resign.clone(), &mut election);
+    let watched = Arc::clone(&stores);
+    let is_current = move || watched.out_of_date_since().is_none();
+    let leadership = Leadership::start(clients.lease.clone(), candidacy, is_current, resign.clone(), &mut election);
     let expiring =
         expire_reports(clients.ordinary.clone(), cluster.namespace.clone(), Arc::clone(&stores), leadership.clone());
     tasks.spawn(async { match expiring.await {} });
@@ -131,7 +133,7 @@ async fn lead_whenever_elected(context: Context, mut leadership: Leadership, shu
         tokio::select! {
             () = &mut work => (),
             () = watched.ended() => {
-                warn!("lost leadership: the Lease could not be renewed in time, or another replica acquired it");
+                warn!("lost leadership: the Lease was not renewed in time, or another replica acquired it");
                 context.metrics.count_lost_term();
                 ended.cancel();
                 work.await;

@@ -14,6 +14,8 @@
 //! A candidate that creates the Lease waits before it leads. The Lease may have been deleted while another candidate
 //! leads. That candidate detects this at its next renewal.
 //!
+//! A candidate with outdated objects can do no work, so it does not take the Lease, and after a minute does not renew it.
+//!
 //! Invariant, searched exhaustively in the tests: when a term begins, no other term is valid, and no request from
 //! another term is in flight.
 
@@ -21,6 +23,10 @@ use std::fmt;
 use std::time::Duration;
 
 use ironlb_model::{ResourceVersion, Timestamp};
+
+/// A leader with outdated objects stops renewing after this time. Chosen: after a restart of the API server, the watches
+/// wait for their back-off and list again, which must not change the leader.
+const LONGEST_OUTDATED: Duration = Duration::from_mins(1);
 
 /// The time limits of an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,6 +165,8 @@ pub struct Election {
     /// When the current request was sent.
     begun: Timestamp,
     next_at: Timestamp,
+    /// Since when the objects have been out of date, or the last failed request if that is later. `None` while they are current.
+    outdated_since: Option<Timestamp>,
     stopping: bool,
     done: bool,
 }
@@ -180,6 +188,7 @@ impl Election {
             creation_wait: timing.retry_period + timing.request_timeout,
             begun: Timestamp::ZERO,
             next_at: Timestamp::ZERO,
+            outdated_since: None,
             stopping: false,
             done: false,
         }
@@ -204,6 +213,17 @@ impl Election {
         if !self.holds_lease() && !self.stopping {
             self.next_at = self.next_at.min(now.max(self.begun + self.retry_period / 10));
         }
+    }
+
+    /// Says whether the objects of this process are current. Call it before each [`Election::next`].
+    pub fn note_objects(&mut self, now: Timestamp, are_current: bool) {
+        self.outdated_since = if are_current { None } else { self.outdated_since.or(Some(now)) };
+    }
+
+    /// True if this candidate leaves the Lease to others, because its objects are out of date.
+    #[must_use]
+    pub fn abstains(&self, now: Timestamp) -> bool {
+        self.outdated_since.is_some_and(|since| !self.holds_lease() || now >= since + LONGEST_OUTDATED)
     }
 
     /// Begins the next request, or says how long to wait for it.
@@ -234,6 +254,11 @@ impl Election {
         }
 
         if self.holds_lease() || self.is_free(now) {
+            if self.abstains(now) {
+                // This wait sends no request. It is short, because a new controller needs only moments for its lists.
+                self.next_at = now + self.retry_period / 10;
+                return Next::Wait(self.next_at);
+            }
             if self.seen.is_none() {
                 // This write creates the Lease. The wait starts now, because the write may succeed without an answer.
                 self.leads_from = now + self.creation_wait;
@@ -277,6 +302,7 @@ impl Election {
     }
 
     pub fn on_read_failed(&mut self, now: Timestamp) {
+        self.note_failure(now);
         self.next_at = now + self.retry_period;
     }
 
@@ -305,12 +331,18 @@ impl Election {
 
     /// The write of [`Next::Write`] failed, or its result is unknown.
     pub fn on_write_failed(&mut self, now: Timestamp, failure: Failure) {
+        self.note_failure(now);
         self.is_known = false;
         self.next_at = match failure {
             // Read the Lease at once to see the new holder.
             Failure::Conflict => now,
             Failure::Unknown => now + self.retry_period,
         };
+    }
+
+    /// The API server itself may be down. Then no other candidate has better objects, so the minute begins again.
+    fn note_failure(&mut self, now: Timestamp) {
+        self.outdated_since = self.outdated_since.and(Some(now));
     }
 
     /// Ends the candidacy and the term. The next write releases the Lease, if this candidate holds it.

@@ -61,11 +61,13 @@ pub struct Term {
 
 impl Leadership {
     /// Starts the election as a task. After `resign` is cancelled, the task releases the Lease and ends. The caller
-    /// cancels `resign` only after the last answer to a leader's request.
+    /// cancels `resign` only after the last answer to a leader's request. `is_current` says whether the objects of this
+    /// process are up to date.
     #[must_use]
     pub fn start(
         client: Client,
         candidacy: Candidacy,
+        is_current: impl Fn() -> bool + Send + 'static,
         resign: CancellationToken,
         tasks: &mut JoinSet<&'static str>,
     ) -> Self {
@@ -75,7 +77,7 @@ impl Leadership {
             let candidate = Candidate::new(client, candidacy, publish);
             let watched = watch_lease(candidate.api.clone(), candidate.candidacy.clone(), &changed);
             tokio::select! {
-                () = candidate.run(resign, &changed) => "leadership",
+                () = candidate.run(is_current, resign, &changed) => "leadership",
                 never = watched => match never {},
             }
         });
@@ -153,6 +155,8 @@ struct Candidate {
     was_free: bool,
     acquired: Option<jiff::Timestamp>,
     is_failing: bool,
+    /// True if the log has said that this leader stops renewing.
+    has_given_up: bool,
     /// The holder that was logged last.
     logged_holder: Option<String>,
 }
@@ -169,11 +173,12 @@ impl Candidate {
             was_free: false,
             acquired: None,
             is_failing: false,
+            has_given_up: false,
             logged_holder: None,
         }
     }
 
-    async fn run(mut self, resign: CancellationToken, changed: &Notify) {
+    async fn run(mut self, is_current: impl Fn() -> bool, resign: CancellationToken, changed: &Notify) {
         let release_timeout = self.candidacy.timing.request_timeout * 2;
         // `None` until this candidate resigns.
         let mut release_deadline = None;
@@ -188,6 +193,8 @@ impl Candidate {
                 return;
             }
 
+            self.election.note_objects(clock::now(), is_current());
+            self.log_abstention();
             match self.election.next(clock::now()) {
                 Next::Done => return,
                 Next::Read => self.read().await,
@@ -210,6 +217,16 @@ impl Candidate {
         self.log_new_holder();
         let state = State { term: self.election.term(clock::now()), was_free: self.was_free };
         send_if_changed(&self.publish, state);
+    }
+
+    fn log_abstention(&mut self) {
+        let gives_up = self.election.holder() == Some(&self.candidacy.identity) && self.election.abstains(clock::now());
+        if gives_up && !self.has_given_up {
+            warn!(
+                "the cached objects have been out of date for a minute; not renewing the Lease, so that another replica can lead"
+            );
+        }
+        self.has_given_up = gives_up;
     }
 
     fn log_new_holder(&mut self) {

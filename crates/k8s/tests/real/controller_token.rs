@@ -221,7 +221,7 @@ async fn own_objects(server: &Server, controller: &Clients) -> Result<()> {
 
     let (namespace, lease, resign) = (NAME.to_owned(), "ironlb-controller".to_owned(), CancellationToken::new());
     let candidacy = Candidacy { namespace, lease, identity: "leader".to_owned(), timing: Timing::default() };
-    let _leadership = Leadership::start(controller.lease.clone(), candidacy, resign.clone(), &mut tasks);
+    let _leadership = Leadership::start(controller.lease.clone(), candidacy, || true, resign.clone(), &mut tasks);
     let holder = || get("lease/ironlb-controller", ".spec.holderIdentity");
     eventually("the Lease", || holder() == "leader").await?;
     let renewed = get("lease/ironlb-controller", ".spec.renewTime");

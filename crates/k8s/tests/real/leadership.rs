@@ -1,5 +1,7 @@
 //! Leader election with a real Lease.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -40,6 +42,7 @@ const NEVER: Duration = Duration::from_secs(120);
 
 struct Replica {
     leadership: Leadership,
+    is_current: Arc<AtomicBool>,
     resign: CancellationToken,
     tasks: JoinSet<&'static str>,
 }
@@ -53,8 +56,11 @@ fn timed(clients: &Clients, lease: &str, identity: &str, timing: Timing) -> Repl
     let resign = CancellationToken::new();
     let candidacy =
         Candidacy { namespace: "default".to_owned(), lease: lease.to_owned(), identity: identity.to_owned(), timing };
-    let leadership = Leadership::start(clients.lease.clone(), candidacy, resign.clone(), &mut tasks);
-    Replica { leadership, resign, tasks }
+    let is_current = Arc::new(AtomicBool::new(true));
+    let shared = Arc::clone(&is_current);
+    let read = move || shared.load(Ordering::Relaxed);
+    let leadership = Leadership::start(clients.lease.clone(), candidacy, read, resign.clone(), &mut tasks);
+    Replica { leadership, is_current, resign, tasks }
 }
 
 impl Replica {
@@ -117,6 +123,22 @@ async fn leader_that_loses_its_lease_stops_leading() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn replica_takes_a_released_lease_only_with_current_objects() -> Result<()> {
+    let clients = clients().await?;
+    let mut first = timed(&clients, "outdated", "first", LONG);
+    first.term().await?;
+    let mut second = replica(&clients, "outdated", "second");
+    second.is_current.store(false, Ordering::Relaxed);
+
+    first.resign.cancel();
+    first.tasks.join_next().await;
+
+    assert!(timeout(TIMING.retry_period * 4, second.leadership.gained()).await.is_err());
+    second.is_current.store(true, Ordering::Relaxed);
+    second.term().await.map(drop)
+}
+
 /// Lets the API server continue, even if the test fails: other tests use it afterwards.
 struct Continue<'a>(&'a Server);
 
@@ -159,7 +181,7 @@ async fn failed_creation_of_a_lease_is_retried_with_pauses() -> Result<()> {
         identity: "me".to_owned(),
         timing: TIMING,
     };
-    let mut leadership = Leadership::start(clients.lease.clone(), candidacy, resign.clone(), &mut tasks);
+    let mut leadership = Leadership::start(clients.lease.clone(), candidacy, || true, resign.clone(), &mut tasks);
     assert!(timeout(TIMING.retry_period * 3, leadership.gained()).await.is_err());
     resign.cancel();
     assert_eq!(timeout(NEVER, tasks.join_next()).await?.context("a task")??, "leadership");

@@ -1,5 +1,7 @@
 mod interleavings;
 
+use std::ops::Range;
+
 use super::*;
 
 const TIMING: Timing = Timing {
@@ -88,6 +90,74 @@ fn creator_of_the_lease_waits_even_without_an_answer() {
     election.on_written(at(3), &renewal, 2, ResourceVersion(2));
     assert_eq!(election.term(at(5)), None);
     assert_eq!(election.term(at(6)).map(|e| e.token), Some(0));
+}
+
+/// Runs a leader for these seconds, and returns those in which it has renewed the Lease.
+fn renewals(election: &mut Election, seconds: Range<u64>, is_current: bool, has_api_server: bool) -> Vec<u64> {
+    let mut renewed = Vec::new();
+    for second in seconds {
+        let now = at(second);
+        election.note_objects(now, is_current);
+        match election.next(now) {
+            Next::Write(update) if has_api_server => {
+                assert!(update.holder.is_some(), "the Lease is released");
+                election.on_written(now, &update, 1, ResourceVersion(second));
+                renewed.push(second);
+            }
+            Next::Write(_) => election.on_write_failed(now, Failure::Unknown),
+            Next::Read if has_api_server => {
+                election.on_read(now, Some((held_by(Some("me"), 1, 0), ResourceVersion(1))))
+            }
+            Next::Read => election.on_read_failed(now),
+            Next::Wait(_) => {}
+            Next::Done => panic!("the election has ended"),
+        }
+    }
+    renewed
+}
+
+#[test]
+fn leader_with_outdated_objects_stops_renewing_after_a_minute_until_they_are_current() {
+    let mut election = leader(at(0));
+
+    assert_eq!(renewals(&mut election, 0..200, false, true).last(), Some(&58));
+    assert_eq!(election.term(at(200)), None);
+
+    assert_eq!(renewals(&mut election, 200..201, true, true), [200]);
+    assert!(election.term(at(200)).is_some());
+}
+
+#[test]
+fn leader_has_a_whole_minute_for_its_lists_after_an_outage_of_the_api_server() {
+    // A short outage fails only one write, and a long one also the reads after it.
+    for end in [52, 300] {
+        let mut election = leader(at(0));
+        renewals(&mut election, 0..50, false, true);
+        renewals(&mut election, 50..end, false, false);
+
+        let last = renewals(&mut election, end..end + 200, false, true).pop();
+
+        assert!(last >= Some(end + 56), "{end}: {last:?}");
+    }
+}
+
+#[test]
+fn candidate_with_outdated_objects_takes_no_lease() {
+    let leases = [None, Some(held_by(None, 1, 0)), Some(held_by(Some("other"), 1, 0))];
+    for lease in leases.map(|lease| lease.map(|record| (record, ResourceVersion(1)))) {
+        let mut election = candidate();
+        for second in 0..100 {
+            election.note_objects(at(second), false);
+            match election.next(at(second)) {
+                Next::Read => election.on_read(at(second), lease.clone()),
+                next => assert!(matches!(next, Next::Wait(_)), "{lease:?}: {next:?}"),
+            }
+        }
+
+        election.note_objects(at(100), true);
+
+        assert!(wanted(election.next(at(100))).is_taken, "{lease:?}");
+    }
 }
 
 /// A request in flight: the time of its answer, and the answer.
