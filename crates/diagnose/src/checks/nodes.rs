@@ -228,7 +228,8 @@ fn why_speaker_is_missing(snapshot: &Snapshot, ironlb: &Installation, node: &Nod
     } else if has_expired {
         "its report has expired"
     } else {
-        "its speaker is starting or exiting"
+        // Only a leader marks a report as expired, and the controllers may have lost the API server too.
+        "its speaker is starting, is exiting, or cannot reach the API server"
     };
     (Reason::SpeakerNotReady, message)
 }

@@ -69,7 +69,9 @@ reasons! {
             "command-line.md";
         RequestFailed: Unknown, "Requests to the API server failed, so some checks did not run.",
             "Check that the API server is healthy. If `kubectl` works but the command fails in a pod, pods cannot \
-             reach the API server: check the network plugin, the node firewalls, and NetworkPolicies.",
+             reach the API server: check the network plugin, the node firewalls, and NetworkPolicies. If the error \
+             there is 401, the API server refuses the pod's token: restart ironlb's pods with `kubectl rollout restart \
+             deployment,daemonset` in their namespace.",
             "troubleshooting.md#pods-cannot-reach-the-api-server";
         CrdMissing: Error, "Some ironlb CRDs are not installed. Deleting a CRD also deletes its objects.",
             "Run `helm upgrade` with your values, or apply `ironlb.yaml` again. Then recreate your Eips and BGP \
@@ -81,7 +83,7 @@ reasons! {
         ControllerNotReady: Error, "Controllers are missing. Without a leader, no Service gets an address and \
              conditions are out of date.",
             "Check the `ironlb-controller` pods and their logs. Verify that their nodes can reach the \
-             API server.",
+             API server. If the logs show the error 401, restart all of ironlb's pods.",
             "troubleshooting.md#the-pods-do-not-start";
         PodNotReady: Error, "ironlb pods are missing, not ready, or not upgraded yet.",
             "Read the Events of the pod and of its DaemonSet or Deployment with `kubectl describe`, and check the \
