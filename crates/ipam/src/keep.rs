@@ -15,14 +15,13 @@ use ironlb_model::{
 use crate::allocatable::AllocatablePools;
 use crate::binding::refuses;
 use crate::cause::{OtherService, RefusalCause};
-use crate::overlay::Overlay;
+use crate::overlay::{Overlay, Tries};
 use crate::requested::{has_changed_eip, names, wanted_families};
 use crate::reserved::Reserved;
 use crate::selection::{check_ours, has_left};
 use crate::sharers::has_reason;
 use crate::sharing::{Clash, SharingState, sharing_state};
 use crate::taken::Taken;
-use crate::tries::Tries;
 use crate::verdict::{Verdict, Vip};
 
 /// The passes of a plan, in order. `Remembered` also runs first, for the addresses that another controller has cleared.

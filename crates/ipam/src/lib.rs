@@ -73,7 +73,7 @@ pub use deleted::DeletedServices;
 pub use floating::FloatingAddresses;
 pub use in_use::User;
 pub use keep::is_held;
-pub use overlay::{AddressConflict, Overlay};
+pub use overlay::{AddressConflict, Overlay, Tries};
 pub use plan::{Plan, plan};
 pub use precedence::{NotOffered, Offer};
 pub use range_correction::CorrectionWaits;
@@ -83,7 +83,7 @@ pub use restore::RestoreWaits;
 pub use selection::{NotOurs, check_ours, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipFinding, EipReport, LostAddress, Sought, trace};
-pub use tries::{Tries, TryMemory};
+pub use tries::TryMemory;
 pub use verdict::{ServiceVerdict, Verdict, Vip};
 
 #[cfg(test)]

@@ -9,8 +9,6 @@ use std::time::Duration;
 
 use ironlb_model::{IpFamily, MacAddr, NodeName, ServiceId};
 
-use crate::tries::Tries;
-
 /// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this
 /// time, and a copied manifest does not wait for long.
 pub(crate) const RESTORE_WAIT: Duration = Duration::from_mins(5);
@@ -49,4 +47,34 @@ pub struct AddressConflict {
     pub mac: MacAddr,
     /// The node that heard the host; of several nodes the first by name.
     pub node: NodeName,
+}
+
+/// Chosen: so many tries find a free block of an eighth of the pool, and a host that answers for every address causes
+/// few writes.
+const TRIES_IN_A_ROW: usize = 8;
+
+/// Chosen: the tries cover a /24 before they repeat.
+const MAX_FAILED: usize = 256;
+
+/// What a plan needs to know of the failed tries of one Service in one family.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tries {
+    /// The addresses that other hosts have used, the oldest first.
+    pub failed: Vec<IpAddr>,
+    /// True if the Service has had a pause. Each further failure then starts the next one.
+    pub has_paused: bool,
+    /// True while the Service gets only an address that it asks for, or that of its sharing key.
+    pub is_paused: bool,
+}
+
+impl Tries {
+    /// Counts a failure. Several plans can see the same one, so a repeated address counts once.
+    pub(crate) fn add_failure(&mut self, address: IpAddr) {
+        self.failed.retain(|earlier| *earlier != address);
+        self.failed.push(address);
+        if self.failed.len() > MAX_FAILED {
+            self.failed.remove(0);
+        }
+        self.is_paused = self.has_paused || self.failed.len() >= TRIES_IN_A_ROW;
+    }
 }

@@ -16,9 +16,9 @@ use ironlb_model::{
 
 use crate::allocation::Allocation;
 use crate::cause::RefusalCause;
-use crate::keep::several::is_sibling;
 use crate::keep::{Need, refusal_if_served_by_other};
 use crate::sharers::has_reason;
+use crate::verdict::is_sibling;
 use crate::verdict::{ServiceVerdict, Verdict};
 
 /// `AddressNotInEip` takes precedence over these reasons. So they prove that the addresses of a Service were in their

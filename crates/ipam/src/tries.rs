@@ -3,49 +3,19 @@
 //! The leader keeps the count, because a tenant can edit the record on the Service. A new leader counts from zero.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{Eip, EipName, IpFamily, Service, ServiceId, Snapshot, Timestamp};
 
+use crate::overlay::Tries;
 use crate::plan::Plan;
 use crate::requested::names;
 use crate::verdict::ServiceVerdict;
 
-/// Chosen: so many tries find a free block of an eighth of the pool, and a host that answers for every address causes
-/// few writes.
-const TRIES_IN_A_ROW: usize = 8;
-
 /// Chosen: a conflict is listed for five minutes, and a Service that waits for days costs two writes an hour.
 const SHORTEST_PAUSE: Duration = Duration::from_mins(5);
 const LONGEST_PAUSE: Duration = Duration::from_hours(1);
-
-/// Chosen: the tries cover a /24 before they repeat.
-const MAX_FAILED: usize = 256;
-
-/// What a plan needs to know of the failed tries of one Service in one family.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Tries {
-    /// The addresses that other hosts have used, the oldest first.
-    pub failed: Vec<IpAddr>,
-    /// True if the Service has had a pause. Each further failure then starts the next one.
-    pub has_paused: bool,
-    /// True while the Service gets only an address that it asks for, or that of its sharing key.
-    pub is_paused: bool,
-}
-
-impl Tries {
-    /// Counts a failure. Several plans can see the same one, so a repeated address counts once.
-    pub(crate) fn add_failure(&mut self, address: IpAddr) {
-        self.failed.retain(|earlier| *earlier != address);
-        self.failed.push(address);
-        if self.failed.len() > MAX_FAILED {
-            self.failed.remove(0);
-        }
-        self.is_paused = self.has_paused || self.failed.len() >= TRIES_IN_A_ROW;
-    }
-}
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Entry {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use ironlb_model::{Allocated, EipName, FamilyPolicy, IpFamily, Reason, Record, Service, ServiceId, ShortVec};
 
 use crate::cause::RefusalCause;
-use crate::keep::several::is_sibling;
 use crate::requested::wanted_families;
 use crate::selection::NotOurs;
 
@@ -253,4 +252,9 @@ impl Verdict {
             _ => service.record.inherited.clone(),
         }
     }
+}
+
+/// True if these are two addresses of one family.
+pub(crate) fn is_sibling(a: IpAddr, b: IpAddr) -> bool {
+    a != b && IpFamily::of(a) == IpFamily::of(b)
 }

@@ -10,6 +10,7 @@ use ironlb_model::{IpFamily, Record, Service, ShortVec};
 use super::{Draft, Need, Pass, View, is_held};
 use crate::cause::RefusalCause;
 use crate::requested::wanted_families;
+use crate::verdict::is_sibling;
 
 /// The addresses of the status that ironlb serves. Above the limit, recorded ones come first, because they are live.
 pub(super) fn served_addresses(service: &Service, view: &View<'_>) -> ShortVec<IpAddr> {
@@ -107,9 +108,4 @@ impl Draft<'_> {
             self.verdict.notes.push(RefusalCause::UnservedOverLimit { addresses: over_limit });
         }
     }
-}
-
-/// True if these are two addresses of one family.
-pub(crate) fn is_sibling(a: IpAddr, b: IpAddr) -> bool {
-    a != b && IpFamily::of(a) == IpFamily::of(b)
 }
