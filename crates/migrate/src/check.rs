@@ -99,7 +99,7 @@ pub struct Row {
     pub result: String,
     /// Describes the address that the Service will get in addition to those that it has.
     pub gain: Option<String>,
-    /// True if the selectors of an Eip hide an address of the Service.
+    /// True if the selectors of an Eip hide an address that the Service had.
     pub is_hidden: bool,
 }
 
@@ -114,7 +114,7 @@ pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
         let after = verdict.addresses().collect();
         let (severity, result) = predict_result(verdict, before, &after);
         let gain = describe_gain(&service.id, verdict, before);
-        let is_hidden = verdict.vips.iter().any(|vip| vip.is_hidden);
+        let is_hidden = verdict.vips.iter().any(|vip| vip.is_hidden && before.contains(&vip.address));
         rows.push(Row {
             service: service.id.clone(),
             before: before.clone(),
@@ -127,7 +127,7 @@ pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
     }
 
     let held = plan.services.iter().flat_map(|one| one.verdict.addresses().map(|address| (address, &one.service.id)));
-    with_sharing(rows, record, held, "CHANGES")
+    with_sharing(with_hidden(rows), record, held, "CHANGES")
 }
 
 fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet<IpAddr>) -> (Severity, String) {
@@ -208,12 +208,12 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
     }
 
     let held = overview.addresses.iter().map(|state| (state.address, &state.service));
-    with_sharing(rows, record, held, "CHANGED")
+    with_sharing(with_hidden(rows), record, held, "CHANGED")
 }
 
 /// The result for a Service that has kept these addresses.
 fn check_announcement(states: &[&AddressState], snapshot: &Snapshot, explain: &str) -> (Severity, String) {
-    // MetalLB's selectors have hidden these addresses too.
+    // The check of step 3 has shown that MetalLB's selectors hide these addresses too.
     let (hidden, states): (Vec<&AddressState>, Vec<_>) =
         states.iter().copied().partition(|state| state.announced.1 == Reason::AddressHidden);
     if let Some(peer) = states.iter().find_map(|state| peer_without_session(state, snapshot)) {
@@ -238,7 +238,7 @@ fn check_announcement(states: &[&AddressState], snapshot: &Snapshot, explain: &s
 
     match first_harmless {
         Some(reason) => (Severity::Warning, format!("same, no announcement seen: {reason}")),
-        None if !hidden.is_empty() => (Severity::Info, "same, hidden by announcedServiceSelectors".to_owned()),
+        None if !hidden.is_empty() => (Severity::Info, "same".to_owned()),
         None => (Severity::Info, "same, announced".to_owned()),
     }
 }
@@ -328,6 +328,13 @@ fn peer_without_session<'a>(state: &AddressState, snapshot: &'a Snapshot) -> Opt
         }
     }
     None
+}
+
+fn with_hidden(mut rows: Vec<Row>) -> Vec<Row> {
+    for row in rows.iter_mut().filter(|row| row.is_hidden) {
+        row.result.push_str(", hidden by announcedServiceSelectors");
+    }
+    rows
 }
 
 /// Marks a row as bad if a new Service joins its address. Adds the number of sharing Services to each good row.

@@ -8,9 +8,9 @@ use std::net::IpAddr;
 
 use ironlb_diagnose::named;
 use ironlb_model::well_known::label::RACK;
-use ironlb_model::{Eip, IpFamily, Neighbor, Node, NodeName, Pools, Severity, Snapshot};
+use ironlb_model::{Eip, IpFamily, Neighbor, Node, NodeName, Pools, ServiceId, Severity, Snapshot};
 
-use super::{Record, converted_objects};
+use super::{Record, before, converted_objects};
 use crate::convert::Converted;
 
 /// A line for the addresses that the applied objects would not announce as the converted ones do. Only with
@@ -60,7 +60,25 @@ pub fn applied_objects(
         let text = format!("no applied Eip has {}: step 3 must apply ironlb.yaml", named(without_eip.iter()));
         lines.push((outage, text));
     }
+    lines.extend(newly_hidden(record, applied, &converted).map(|text| (outage, text)));
     lines
+}
+
+/// The line for the Services that only the applied Eips hide. A split of a pool is no reason for that, because the
+/// converted Eip hides each Service that MetalLB does not announce at all.
+fn newly_hidden(record: &Record, applied: &Snapshot, converted: &Snapshot) -> Option<String> {
+    let hidden = hidden_services(record, applied.clone());
+    let expected = hidden_services(record, Snapshot { eips: converted.eips.clone(), ..applied.clone() });
+    (!hidden.is_subset(&expected)).then(|| {
+        format!(
+            "the applied Eips hide {}, unlike the converted ones: check their announcedServiceSelectors",
+            named(hidden.difference(&expected))
+        )
+    })
+}
+
+fn hidden_services(record: &Record, snapshot: Snapshot) -> BTreeSet<ServiceId> {
+    before(record, snapshot).into_iter().filter(|row| row.is_hidden).map(|row| row.service).collect()
 }
 
 /// The line for addresses of the applied `eip`. Only the loss of all routers is certain to be an `outage`.

@@ -7,7 +7,7 @@ use ironlb_model::{Labels, Namespace, OtherLoadBalancer, Product, ReportedInterf
 use ironlb_translate as translate;
 
 use super::*;
-use crate::check::{Record, Row, after, before, interfaces, suppose, wider_exposure};
+use crate::check::{Record, Row, after, applied_objects, before, interfaces, suppose, wider_exposure};
 
 /// Reads `NAMESPACE/NAME PORT HELD REQUESTED`. A dash is no address, and `key` is a sharing key in place of the
 /// request.
@@ -265,6 +265,18 @@ fn after_the_migration_each_address_must_be_the_same_and_announced() {
     let snapshot =
         with_speaker(snapshot(&[POOL, "L2Advertisement l {}"], &joined, &joined), json!({"layer2": answers}));
     assert_rows("a new Service joins", &after(&record, &snapshot), &["SHARING CHANGED: a/new joins"]);
+}
+
+#[test]
+fn service_that_metallb_hides_too_is_shown_and_is_no_problem() {
+    let objects = [POOL, "L2Advertisement l {serviceSelectors: [matchLabels: {a: x}]}"];
+    let snapshot = snapshot(&objects, &[], &["a/x 1 192.0.2.7 -"]);
+    let record = Record::parse("a/x 192.0.2.7").unwrap();
+
+    let lines = applied_objects(&record, &snapshot, &of_files(&[("f.yaml", &yaml(&objects))], None), true);
+
+    assert_eq!(lines, []);
+    assert_rows("hidden", &before(&record, snapshot), &["same, hidden"]);
 }
 
 #[test]

@@ -246,6 +246,32 @@ async fn address_in_no_applied_eip_only_warns_before_step_3() {
 }
 
 #[tokio::test]
+async fn service_that_only_an_applied_eip_hides_fails_step_3() {
+    struct Row {
+        name: &'static str,
+        site: Site<'static>,
+        passes: bool,
+    }
+    const HIDING: &str = "Eip lan {address: 192.0.2.0/24, protocol: layer2, interface: e0, \
+                        announcedServiceSelectors: [matchLabels: {is: private}]}";
+    let site = || Site { applied: &[HIDING], addresses: &["192.0.2.7"], ..Site::default() };
+    let widening = Site { metallb: metallb_that_selects_services, accepts_wider_exposure: true, ..site() };
+    let rows = [
+        Row { name: "step 3", site: site(), passes: false },
+        Row { name: "the conversion widens exposure", site: widening, passes: false },
+        Row { name: "step 2", site: Site { has_metallb_controller: true, ..site() }, passes: true },
+    ];
+
+    for Row { name, site, passes } in rows {
+        let outcome = site.check().await.unwrap();
+
+        assert_eq!(outcome.passes, passes, "{name}: {outcome:?}");
+        assert!(outcome.text.contains("the applied Eips hide "), "{name}: {outcome:?}");
+        assert!(outcome.text.contains("same, hidden by announcedServiceSelectors"), "{name}: {outcome:?}");
+    }
+}
+
+#[tokio::test]
 async fn installation_that_serves_no_service_of_metallb_fails_after_step_2() {
     let site = Site { has_metallb_controller: true, selection: ServiceSelection::Annotated, ..Site::default() };
 
