@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_ipam::{OtherService, Overlay, ServiceVerdict, Verdict, Vip, plan, reported_conflicts};
+use ironlb_ipam::{OtherService, Overlay, RefusalCause, ServiceVerdict, Verdict, Vip, plan, reported_conflicts};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, IpFamily, Missing, Part, Reason, SelectionRule, Service, Snapshot};
 
@@ -124,15 +124,18 @@ pub(crate) fn current_conditions(
 }
 
 /// As [`current_conditions`], for a caller without the leader's memory. Only the leader knows that a free address has
-/// just left a node, so its `NoFreeAddress` overrides an address that the caller finds.
+/// just left a node, so its `NoFreeAddress` overrides an address that the caller finds. And only its message
+/// of a pause names the address that has failed.
 pub(crate) fn visible_conditions(
     service: &Service,
     verdict: &Verdict,
     announcers: &Announcers<'_>,
 ) -> (Condition, Option<Condition>) {
     let finds_address = verdict.vips.iter().any(|vip| vip.is_new);
+    let is_paused = verdict.unmet.iter().any(|cause| matches!(cause, RefusalCause::PausedAfterConflicts { .. }));
     match service.condition(ADDRESS_ASSIGNED) {
         Some(shown) if finds_address && shown.reason == Reason::NoFreeAddress => (shown.clone(), None),
+        Some(shown) if is_paused => (shown.clone(), announcers.condition(&service.id, verdict)),
         _ => current_conditions(service, verdict, announcers),
     }
 }

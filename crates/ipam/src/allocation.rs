@@ -172,12 +172,21 @@ impl<'a> Allocation<'a> {
     pub(crate) fn allocate_address(&self, service: &Service, need: &Need, address: IpAddr) -> AllocationResult {
         let eip = self.precedence.for_requested(service, address)?;
         // A conflict does not matter for an address that the Service held before its status was lost.
-        if need.remembered != Some(address) {
+        if need.remembered != Some(address) && !self.is_takeover(service, need, address) {
             self.check_conflict(address, eip)?;
         }
         self.check_address(service, address, eip, &need.replaces)?;
         sharing::check_join(service, address, self.pools.eip(eip).sharing, &self.taken, &self.snapshot.settings)?;
         Ok((address, eip))
+    }
+
+    /// True if the Service may wait for another host to give up this address. The nodes then probe it, and withhold it
+    /// meanwhile. A Service that would give up a working address for it must wait for the end of the conflict instead.
+    fn is_takeover(&self, service: &Service, need: &Need, address: IpAddr) -> bool {
+        let mut own = service.addresses().chain(service.record.all());
+        need.requested == Some(address)
+            && self.taken.is_free(address)
+            && own.all(|one| IpFamily::of(one) != need.family)
     }
 
     /// Error if the address is reserved for another Service, or exceeds the quota of the namespace.
@@ -276,11 +285,9 @@ impl<'a> Allocation<'a> {
 
     /// A free address that is reserved for the Service.
     pub(crate) fn allocate_reserved(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        if need.tries.is_paused {
-            return None;
-        }
         for (index, entry) in self.reserved.for_service(service) {
-            if !self.precedence.serves_reservation(entry.eip, service, need.family) {
+            let is_paused = need.tries.is_paused_in(self.pools.pool(entry.eip));
+            if is_paused || !self.precedence.serves_reservation(entry.eip, service, need.family) {
                 continue;
             }
             let avoid_buggy = self.pools.eip(entry.eip).avoid_buggy_ips;
@@ -293,12 +300,29 @@ impl<'a> Allocation<'a> {
         None
     }
 
-    /// An address of the sharing key, or else a free address of the first Eip with room. The key has no pass
+    /// An address of the sharing key, or else an untried one, or else one that has failed before. The key has no pass
     /// of its own, because its first Service may get its address in this pass.
     pub(crate) fn allocate_any(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         if let Some(shared) = self.allocate_shared(service, need) {
             return Some(shared);
         }
+        let untried = self.allocate_untried(service, need)?;
+        Some(untried.or_else(|cause| self.retry_failed(service, need).ok_or(cause)))
+    }
+
+    /// The free address whose failure is longest ago, of those that ironlb would choose for the Service.
+    fn retry_failed(&mut self, service: &'a Service, need: &Need) -> Option<(IpAddr, EipIndex)> {
+        if need.tries.is_paused || need.tries.failed.is_empty() {
+            return None;
+        }
+        let candidates = self.precedence.candidates(service, need.family).unwrap_or_default();
+        let free = need.tries.failed.iter().filter(|one| self.taken.is_free(**one) && !self.taken.is_skipped(**one));
+        let mut allowed = free.filter_map(|address| self.allocate_address(service, need, *address).ok());
+        allowed.find(|(address, eip)| candidates.contains(eip) || self.reserved.of(*address).is_some())
+    }
+
+    /// A free address of the first Eip with one that has not failed.
+    fn allocate_untried(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         let candidates = match self.precedence.candidates(service, need.family) {
             Ok(candidates) => candidates,
             Err(reason) => return Some(Err(reason)),
@@ -339,8 +363,8 @@ impl<'a> Allocation<'a> {
         Some(NotShared::Limited { eip: limited.name.clone(), sharing: limited.sharing })
     }
 
-    /// A free address of this Eip. Error if the quota of the namespace is used up, the Eip is full, or the Service
-    /// pauses after conflicts.
+    /// A free address of this Eip that has not failed. Error if the quota of the namespace is used up, the Eip is full,
+    /// or the Service pauses after conflicts.
     pub(crate) fn allocate_from(
         &mut self,
         eip: EipIndex,
@@ -353,15 +377,17 @@ impl<'a> Allocation<'a> {
         let part = PoolPart::Open(eip);
         let pool = self.reserved.open(self.pools, eip);
         let avoid_buggy = self.pools.eip(eip).avoid_buggy_ips;
-        if need.tries.is_paused {
-            return Err(RefusalCause::PausedAfterConflicts { family });
+        let paused = || RefusalCause::PausedAfterConflicts { family, last: need.tries.failed.last().copied() };
+        if need.tries.is_paused_in(self.pools.pool(eip)) {
+            return Err(paused());
         }
         if let Some(address) = self.choose_free(service, need, part, pool, avoid_buggy) {
             return Ok(address);
         }
-        if need.in_conflict.is_some() {
-            // The pause begins with this plan, unless another Eip has room.
-            return Err(RefusalCause::PausedAfterConflicts { family });
+        // The pause begins with this plan, or only failed addresses are free. In both cases the Eip is not full.
+        if need.in_conflict.is_some() || self.cursor.lowest_free(part, pool, family, avoid_buggy, &self.taken).is_some()
+        {
+            return Err(paused());
         }
 
         let (used, total) = self.cursor.count_used_cached(part, pool, family, avoid_buggy, &self.taken);
@@ -371,7 +397,7 @@ impl<'a> Allocation<'a> {
         Err(RefusalCause::EipFull { eips, used, total, reserved, in_conflict, floating, reporters, not_shared: None })
     }
 
-    /// A free address of this part, which has the addresses of `pool`.
+    /// A free address of this part that has not failed. The part has the addresses of `pool`.
     fn choose_free(
         &mut self,
         service: &Service,
@@ -380,15 +406,17 @@ impl<'a> Allocation<'a> {
         pool: &Pool,
         avoid_buggy: bool,
     ) -> Option<IpAddr> {
-        let failed = &need.tries.failed;
-        if failed.is_empty()
-            && let Some(former) = self.former_address(service, need, pool, avoid_buggy)
-        {
+        let has_failed = need.tries.has_failed_in(pool);
+        if !has_failed && let Some(former) = self.former_address(service, need, pool, avoid_buggy) {
             return Some(former);
         }
         // The cursor also shows at once that a pool is full.
         let lowest = self.cursor.lowest_free(part, pool, need.family, avoid_buggy, &self.taken)?;
-        if failed.is_empty() { Some(lowest) } else { self.taken.free_far_from(failed, pool, need.family, avoid_buggy) }
+        if has_failed {
+            self.taken.free_far_from(&need.tries.failed, pool, need.family, avoid_buggy)
+        } else {
+            Some(lowest)
+        }
     }
 
     /// The address of the deleted Service with this name, if it is one of the free addresses of `pool`.
@@ -434,8 +462,8 @@ impl<'a> Allocation<'a> {
     }
 }
 
-/// The reason to report if two Eips have no address. Full Eips are reported together. An exceeded quota comes before a
-/// full Eip, because a larger Eip would not help. Otherwise the first reason is reported.
+/// The reason to report if two Eips have no address. Full Eips are reported together. An exceeded quota or a pause comes
+/// before a full Eip, because the Service would get an address without it. Otherwise the first reason is reported.
 fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
     match (before, next) {
         (
@@ -465,7 +493,10 @@ fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
                 not_shared,
             }
         }
-        (RefusalCause::EipFull { .. }, next @ RefusalCause::QuotaExceeded { .. }) => next,
+        (
+            RefusalCause::EipFull { .. },
+            next @ (RefusalCause::QuotaExceeded { .. } | RefusalCause::PausedAfterConflicts { .. }),
+        ) => next,
         (before, _) => before,
     }
 }

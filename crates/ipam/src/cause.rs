@@ -100,8 +100,9 @@ pub enum RefusalCause {
     Reserved { address: IpAddr, eip: EipName, index: usize },
     /// A host outside the cluster uses the requested address.
     InConflict { address: IpAddr, eip: EipName, mac: MacAddr, node: NodeName },
-    /// Other hosts have used the last new addresses of the Service, so it waits before it tries another one.
-    PausedAfterConflicts { family: IpFamily },
+    /// Other hosts have used the last new addresses of the Service, so it waits before it tries another one. `last`
+    /// is the last of them, which only the leader knows.
+    PausedAfterConflicts { family: IpFamily, last: Option<IpAddr> },
     /// Another Service holds the requested address and uses the same port. `port` is none where ironlb does not serve
     /// the other Service.
     RequestTaken { address: IpAddr, by: OtherService, port: Option<Port> },
@@ -433,11 +434,12 @@ impl fmt::Display for RefusalCause {
                 "the requested address {address} is reserved for other Services in Eip {eip} \
                  (spec.reservations[{index}]); request another address"
             ),
-            Self::PausedAfterConflicts { family } => write!(
+            Self::PausedAfterConflicts { family, last } => write!(
                 f,
-                "a host outside the cluster answered for each {family} address that this Service has tried, so the \
+                "a host outside the cluster answered for each {family} address that this Service has tried{}, so the \
                  next try comes after 5 to 60 minutes; to end the pause, exclude the addresses of other hosts from \
-                 the Eip, or name another Eip in the Service's annotation"
+                 the Eip, or add or name another Eip",
+                last.map_or_else(String::new, |address| format!(", most recently {address}"))
             ),
             Self::InConflict { address, eip, mac, node } => write!(
                 f,

@@ -27,7 +27,8 @@
 //! Invariants:
 //! - Two Services hold one address only if sharing allows it, or if they held it before ironlb was installed.
 //! - These addresses go to no new Service, and no Service loses them: addresses that are reserved for others,
-//!   that are above a quota, that the cluster or its network uses, or that a host outside the cluster uses.
+//!   that are above a quota, that the cluster or its network uses, or that a host outside the cluster uses. Only a
+//!   request gets one of the last kind.
 //! - An address is not free if the snapshot shows it on any Service, or if [`Overlay::written`] has it.
 //! - ironlb allocates no second address of a family. A Service that comes with several keeps them (`keep/several.rs`).
 //! - The order of the input does not matter. After a plan is applied, the next plan changes nothing.

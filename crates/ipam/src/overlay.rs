@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, MacAddr, NodeName, ServiceId};
+use ironlb_model::{IpFamily, MacAddr, NodeName, Pool, ServiceId};
 
 /// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this
 /// time, and a copied manifest does not wait for long.
@@ -63,11 +63,20 @@ pub struct Tries {
     pub failed: Vec<IpAddr>,
     /// True if the Service has had a pause. Each further failure then starts the next one.
     pub has_paused: bool,
-    /// True while the Service gets only an address that it asks for, or that of its sharing key.
+    /// True while the search for a free address skips the Eips in which the Service has failed.
     pub is_paused: bool,
 }
 
 impl Tries {
+    pub(crate) fn has_failed_in(&self, pool: &Pool) -> bool {
+        self.failed.iter().any(|address| pool.contains(*address))
+    }
+
+    /// The commands know of a pause, but not which addresses have failed. So their pause applies to all pools.
+    pub(crate) fn is_paused_in(&self, pool: &Pool) -> bool {
+        self.is_paused && (self.failed.is_empty() || self.has_failed_in(pool))
+    }
+
     /// Counts a failure. Several plans can see the same one, so a repeated address counts once.
     pub(crate) fn add_failure(&mut self, address: IpAddr) {
         self.failed.retain(|earlier| *earlier != address);

@@ -208,7 +208,7 @@ impl<'a> Taken<'a> {
     }
 
     /// A free address in the middle of the longest range without `failed` ones, because other hosts often use a block
-    /// of addresses. If only failed addresses are free, it is the first of them.
+    /// of addresses.
     pub(crate) fn free_far_from(
         &self,
         failed: &[IpAddr],
@@ -222,7 +222,7 @@ impl<'a> Taken<'a> {
         untried.retain(|range| range.family() == family);
         untried.sort_by_key(|range| Reverse(range.size()));
 
-        untried.iter().chain(&failed).find_map(|range| {
+        untried.iter().find_map(|range| {
             lowest_free_between(range.middle(), range.last(), self, avoid_buggy)
                 .or_else(|| lowest_free_between(range.first(), range.middle(), self, avoid_buggy))
         })

@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Eip, EipName, IpFamily, Service, ServiceId, Snapshot, Timestamp};
+use ironlb_model::{Eip, IpFamily, Service, ServiceId, Snapshot, Timestamp};
 
 use crate::overlay::Tries;
 use crate::plan::Plan;
-use crate::requested::names;
 use crate::verdict::ServiceVerdict;
 
 /// Chosen: a conflict is listed for five minutes, and a Service that waits for days costs two writes an hour.
@@ -20,24 +19,9 @@ const LONGEST_PAUSE: Duration = Duration::from_hours(1);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Entry {
     uid: String,
-    /// What the Service named at its last failure.
-    wanted_eip: Option<EipName>,
     tries: Tries,
     last_pause: Duration,
     paused_until: Option<Timestamp>,
-}
-
-impl Entry {
-    fn has_failed_in(&self, eip: &Eip) -> bool {
-        self.tries.failed.iter().any(|address| eip.pool.contains(*address))
-    }
-
-    /// True if the Service has changed to Eips in which it has not failed. That only suspends its pause, so that a
-    /// tenant gains no try by changing back.
-    fn names_untried_eip(&self, service: &Service, snapshot: &Snapshot) -> bool {
-        let mut named = names(service).filter_map(|name| snapshot.eips.get(&EipName::from(name))).peekable();
-        self.wanted_eip != service.wanted_eip && named.peek().is_some() && named.all(|eip| !self.has_failed_in(eip))
-    }
 }
 
 /// The tries and pauses of all Services.
@@ -60,27 +44,26 @@ impl TryMemory {
         self.entries.retain(|(id, family), entry| {
             let Some(service) = snapshot.services.get(id) else { return false };
             entry.paused_until.take_if(|until| *until <= now);
-            entry.tries.is_paused = entry.paused_until.is_some() && !entry.names_untried_eip(service, snapshot);
+            entry.tries.is_paused = entry.paused_until.is_some();
 
-            let is_eip_edited = edited.iter().any(|eip| entry.has_failed_in(eip));
+            let is_eip_edited = edited.iter().any(|eip| entry.tries.has_failed_in(&eip.pool));
             service.uid == entry.uid && !is_eip_edited && !is_announced(service, *family, snapshot)
         });
         self.entries.iter().map(|(key, entry)| (key.clone(), entry.tries.clone())).collect()
     }
 
-    /// Records the addresses that have failed in this plan, and pauses each Service that gets no other one. Returns the
-    /// time at which the next pause ends.
+    /// Records the addresses that have failed in this plan, and pauses each Service that has used up its tries or gets no
+    /// other address. Returns the time at which the next pause ends.
     pub fn count_failures(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         for ServiceVerdict { service, verdict } in &plan.services {
             for &address in &verdict.left_to_other_hosts {
                 let family = IpFamily::of(address);
                 let entry = self.entries.entry((service.id.clone(), family)).or_default();
                 entry.uid.clone_from(&service.uid);
-                entry.wanted_eip.clone_from(&service.wanted_eip);
                 entry.tries.add_failure(address);
 
                 let has_replacement = verdict.addresses().any(|other| IpFamily::of(other) == family);
-                if !has_replacement && entry.paused_until.is_none() {
+                if (entry.tries.is_paused || !has_replacement) && entry.paused_until.is_none() {
                     entry.last_pause = (entry.last_pause * 2).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
                     entry.paused_until = Some(now + entry.last_pause);
                     entry.tries.has_paused = true;

@@ -148,7 +148,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::NoLongerSelected { class: None, opt_in: OptIn::Absent },
         RefusalCause::NoLongerSelected { class: None, opt_in: OptIn::Mistaken },
         RefusalCause::PoolMissing { address },
-        RefusalCause::PausedAfterConflicts { family: IpFamily::V4 },
+        RefusalCause::PausedAfterConflicts { family: IpFamily::V4, last: Some(ip("10.0.0.1")) },
         RefusalCause::HeldAgainstSelectors { address, eip: eip() },
         RefusalCause::HeldExcluded { address, eip: eip() },
         RefusalCause::HeldInConflict { address, mac: MacAddr([2, 0, 0, 0, 0, 1]) },

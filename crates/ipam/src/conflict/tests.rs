@@ -141,11 +141,20 @@ fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
     let wants = || service("n/b").requested(&["10.0.0.1"]);
     let lost = || service("n/b").with(|s| s.record = record(&["10.0.0.1"]));
     let holder = || service("n/a").holds(&["10.0.0.1"]).ports(&[443]);
-    let rows: [Row; 9] = [
+    let moving = || wants().with(|s| s.record = record(&["10.0.0.2"]));
+    let rows: [Row; 11] = [
         ("any address", Enforce, vec![service("n/b")], &["10.0.0.2"], &[]),
         ("any address, warned", Warn, vec![service("n/b")], &["10.0.0.1"], &[]),
         ("any address, off", Disabled, vec![service("n/b")], &["10.0.0.1"], &[]),
-        ("a request", Enforce, vec![wants()], &[], &["InConflict"]),
+        ("a request", Enforce, vec![wants()], &["10.0.0.1"], &[]),
+        ("a request after a lost status", Enforce, vec![moving()], &["10.0.0.2"], &["InConflict"]),
+        (
+            "the sharing key of its holder",
+            Enforce,
+            vec![holder().key("k"), service("n/b").key("k")],
+            &["10.0.0.2"],
+            &[],
+        ),
         ("a request, warned", Warn, vec![wants()], &["10.0.0.1"], &[]),
         ("a request to share", Enforce, vec![holder(), wants()], &[], &["InConflict"]),
         ("its holder", Enforce, vec![service("n/b").holds(&["10.0.0.1"])], &["10.0.0.1"], &["HeldInConflict"]),

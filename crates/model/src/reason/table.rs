@@ -330,7 +330,7 @@ reasons! {
         AddressConflict: Error, "A host outside the cluster uses the address.",
             "Find the host by its MAC address and give it another address; the conflict clears within five minutes. Or \
              leave the address to the host: move each Service that has it with the command in its message, and exclude \
-             it from the Eip. A Service that waits without an address tries again when you edit the Eip.",
+             it from the Eip. A Service that waits without an address tries again when you edit the Eip or add one.",
             "eip.md#an-address-that-another-host-uses";
         AddressOutsideSubnet: Warning, "The Layer 2 address is not in the subnet of any node, so clients need a route \
              to it.",

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ironlb_diagnose::service_states;
 use ironlb_model::well_known::condition::ADDRESS_ASSIGNED;
 use ironlb_model::{
-    CONFLICT_EXPIRY, EipName, FamilyPolicy, IpFamily, MAX_CONFLICTS, ReportedConflict, Service, Snapshot, WallTime,
+    CONFLICT_EXPIRY, Eip, EipName, FamilyPolicy, IpFamily, MAX_CONFLICTS, ReportedConflict, Service, Snapshot, WallTime,
 };
 
 use crate::Memory;
@@ -88,6 +88,10 @@ impl Site {
     fn edit_service(&mut self, change: impl Fn(&mut Service)) {
         change(Arc::make_mut(self.snapshot.services.values_mut().next().unwrap()));
     }
+
+    fn add_eip(&mut self, eip: Eip) {
+        self.snapshot.eips.insert(eip.name.clone(), Arc::new(eip));
+    }
 }
 
 /// One Service, a minute after a host has begun to answer for all its 40 addresses.
@@ -139,7 +143,7 @@ fn edit_of_the_eip_ends_the_pause() {
     let mut site = paused();
 
     let edited = eip("a", "10.0.0.1-10.0.0.80").default_eip().with(|eip| eip.generation += 1);
-    site.snapshot.eips.insert(edited.name.clone(), Arc::new(edited));
+    site.add_eip(edited);
     site.run(10);
 
     assert_eq!(site.reason("n/a"), "Assigned");
@@ -185,6 +189,80 @@ fn request_for_an_address_or_another_eip_does_not_wait() {
 
         assert_eq!(site.addresses("n/a"), ips(&["10.9.0.1"]));
     }
+}
+
+#[test]
+fn paused_service_gets_the_lowest_address_of_a_new_eip_at_once() {
+    let mut site = paused();
+
+    site.add_eip(eip("b", "10.1.0.1-10.1.0.9").default_eip());
+    site.run(10);
+
+    assert_eq!(site.addresses("n/a"), ips(&["10.1.0.1"]));
+}
+
+#[test]
+fn failure_in_another_eip_neither_ends_nor_restarts_the_pause() {
+    let mut site = paused();
+    site.is_used = |_| true;
+    site.failures.clear();
+
+    site.add_eip(eip("b", "10.1.0.1-10.1.0.9").default_eip());
+    site.run(20 * MINUTE);
+
+    assert_eq!(site.failures, [1, 5, 15]);
+}
+
+#[test]
+fn after_the_pause_an_untried_address_of_any_eip_comes_before_a_failed_one() {
+    let only_address = eip("a", "10.0.0.1").default_eip();
+    for first in [only_address.clone(), only_address.reserve("10.0.0.1", for_service("n/a"))] {
+        let mut site = Site::new("10.0.0.1", &[service("n/a")], |address| address != ip("10.1.0.2"));
+        site.add_eip(first);
+        site.run(MINUTE);
+        site.add_eip(eip("b", "10.1.0.1-10.1.0.2").default_eip());
+
+        site.run(30 * MINUTE);
+
+        assert_eq!(site.failures, [0, 1]);
+        assert_eq!(site.addresses("n/a"), ips(&["10.1.0.2"]));
+    }
+}
+
+#[test]
+fn failed_address_of_a_reservation_is_tried_again() {
+    let mut site = Site::new("10.0.0.1", &[service("n/a")], |_| true);
+    site.add_eip(eip("a", "10.0.0.1").with(|eip| eip.auto_assign = false).reserve("10.0.0.1", for_service("n/a")));
+    site.run(MINUTE);
+
+    site.is_used = |_| false;
+    site.run(10 * MINUTE);
+
+    assert_eq!(site.addresses("n/a"), ips(&["10.0.0.1"]));
+}
+
+#[test]
+fn pause_names_the_last_address_beside_a_full_eip_and_after_its_conflict_has_expired() {
+    let mut site = Site::new("10.0.0.1", &[service("n/a"), service("n/z").holds(&["10.1.0.1"])], |address| {
+        address == ip("10.0.0.1")
+    });
+    site.add_eip(eip("0-full", "10.1.0.1").default_eip());
+
+    site.run(14 * MINUTE);
+
+    let message = &service_states(&site.snapshot, &[])[0].assigned.message;
+    assert!(message.contains("most recently 10.0.0.1"), "{message}");
+}
+
+#[test]
+fn paused_service_gets_the_failed_address_at_once_if_it_requests_it() {
+    let mut site = Site::new("10.0.0.1", &[service("n/a")], |_| true);
+    site.run(MINUTE);
+
+    site.edit_service(|service| service.requested = ips(&["10.0.0.1"]));
+    site.run(10);
+
+    assert_eq!(site.addresses("n/a"), ips(&["10.0.0.1"]));
 }
 
 #[test]

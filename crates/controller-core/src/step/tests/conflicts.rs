@@ -57,11 +57,14 @@ fn conflict_causes_one_event_and_ends_by_itself() {
     memory = crate::testing::memory();
     assert_eq!(settle(&mut snapshot, &mut memory, 120).1, [""; 0]);
 
-    // The holder is deleted, and a new Service requests the address. It gets the address only after the host was silent
-    // for a minute.
+    // The holder is deleted, and a Service with another address requests this one. It moves only after the host was
+    // silent for a minute.
     snapshot.services.clear();
-    snapshot.services.insert(ServiceId::new("n", "b"), Arc::new(service("n/b").requested(&["10.0.0.1"])));
-    let (rest, _) = settle(&mut snapshot, &mut memory, 130);
+    snapshot
+        .services
+        .insert(ServiceId::new("n", "b"), Arc::new(service("n/b").holds(&["10.0.0.2"]).requested(&["10.0.0.1"])));
+    settle(&mut snapshot, &mut memory, 130);
+    let (rest, _) = settle(&mut snapshot, &mut memory, 131);
     assert_eq!(reasons(&rest.plan, "n/b"), ["AddressConflict"]);
     assert_eq!(rest.next_wake, Some(seconds(180)));
 

@@ -33,7 +33,8 @@ fn any_cluster() -> impl Strategy<Value = (Snapshot, Overlay)> {
     )
 }
 
-/// 1. If the Eip enforces it, a Service gets a claimed address only if it had the address before.
+/// 1. If the Eip enforces it, a Service gets a claimed address only if it had the address before, or if it requests
+///    the address and has none of that family.
 fn no_new_service_gets_a_claimed_address(
     planner: Planner,
     snapshot: &Snapshot,
@@ -47,7 +48,9 @@ fn no_new_service_gets_a_claimed_address(
                 eips.clone().count() > 0 && eips.all(|eip| eip.conflict_detection == ConflictDetection::Enforce);
             let had_it = service.record.allocated().any(|recorded| recorded == *address)
                 || service.addresses().any(|held| held == *address);
-            if enforces && !had_it && overlay.conflicts.contains_key(address) {
+            let mut own = service.addresses().chain(service.record.all());
+            let takes_over = service.requested.contains(address) && own.all(|one| one.is_ipv4() != address.is_ipv4());
+            if enforces && !had_it && !takes_over && overlay.conflicts.contains_key(address) {
                 return Err(format!("{} got {address}, which a host outside the cluster claims", service.id));
             }
         }
@@ -81,7 +84,7 @@ fn is_requested_move(snapshot: &Snapshot, service: &Service, old: IpAddr, new: &
 #[test]
 fn claim_can_leave_quota_for_a_move_that_a_user_requests() {
     let eips = [two(ConflictDetection::Enforce).quota(1), eip("b", "10.0.0.5-10.0.0.6")];
-    let older = service("n/a").requested(&["10.0.0.1"]);
+    let older = service("n/a").requested(&["10.0.0.1"]).holds(&["10.0.0.6"]);
     let holder = || service("n/b").created(1).holds(&["10.0.0.5"]).with(|s| s.record = record(&["10.0.0.5"]));
     let overlay = claimed(&["10.0.0.1"]);
     for mover in [holder().requested(&["10.0.0.2"]), holder().eip("a")] {
