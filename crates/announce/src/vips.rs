@@ -118,7 +118,7 @@ fn vip_of<'a>(
 ) -> Option<Vip<'a>> {
     let (address, _) = *holders.first()?;
     // The controller writes the Services of a shared address one by one. While they differ, the address is announced.
-    if holders.iter().all(|(_, (service, _))| service.hides(address)) {
+    if holders.iter().all(|(_, (service, _))| service.marks(address).is_hidden) {
         return None;
     }
     let holders = Holders::new(IpFamily::of(address), holders.iter().map(|(_, served)| *served).collect());
@@ -133,7 +133,7 @@ fn vip_of<'a>(
 
     // The deletion of an Eip must not take an address from another host.
     let is_enforced = known_eip.as_deref().is_none_or(|eip| eip.conflict_detection == ConflictDetection::Enforce);
-    let is_new = is_enforced && holders.served.iter().all(|(service, _)| service.record.unannounced.contains(&address));
+    let is_new = is_enforced && holders.served.iter().all(|(service, _)| service.marks(address).is_unannounced);
     Some(Vip {
         address,
         service,
@@ -199,7 +199,7 @@ mod tests {
             [(ConflictDetection::Enforce, true), (ConflictDetection::Warn, false), (ConflictDetection::Disabled, false)]
         {
             let mut site = site(1, 1);
-            edit_service(&mut site, "s0", |service| service.record.unannounced = [vip(0)].into());
+            edit_service(&mut site, "s0", ironlb_testkit::mark_unannounced);
             edit_eip(&mut site, |eip| eip.conflict_detection = detection);
             assert_eq!(vips(&site, &Memory::default())[0].is_new, is_new, "{detection:?}");
         }

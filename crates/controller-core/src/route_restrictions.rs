@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_ipam::Verdict;
 use ironlb_model::well_known::condition::ROUTE_RESTRICTIONS;
-use ironlb_model::{Condition, ConditionStatus, EipName, Reason, Service, Snapshot, restrictions_entry};
+use ironlb_model::{Condition, ConditionStatus, EipName, Marks, Reason, Service, Snapshot};
 
 /// Each vip has room for an entry.
 const MAX_ADDRESSES: usize = ironlb_model::Record::MAX_ADDRESSES;
@@ -19,23 +19,27 @@ impl RouteRestrictions {
         Self(snapshot.eips.iter().map(|(name, eip)| (name.clone(), eip.routes.restrictions(exists))).collect())
     }
 
-    /// `None` if no address is hidden, and each is in an Eip that restricts nothing.
+    /// `None` if no address has a mark, and each is in an Eip that restricts nothing. `unannounced` has the vips that
+    /// no node has announced yet.
     ///
     /// An entry stays as long as its address is in the status, even if ironlb does not serve that address now. A tenant
     /// could otherwise erase the entry by editing annotations, and then undo the edit.
-    pub(crate) fn condition(&self, service: &Service, verdict: &Verdict) -> Option<Condition> {
+    pub(crate) fn condition(&self, service: &Service, verdict: &Verdict, unannounced: &[IpAddr]) -> Option<Condition> {
         let is_vip = |address: &IpAddr| verdict.vips.iter().any(|vip| vip.address == *address);
         let unserved = service.addresses().filter(|address| !is_vip(address) && !verdict.released.contains(address));
-        let unserved = unserved.map(|address| (address, None, service.hides(address)));
-        let vips = verdict.vips.iter().map(|vip| (vip.address, vip.eip.as_ref(), vip.is_hidden));
+        let unserved = unserved.map(|address| (address, None, service.marks(address)));
+        let vips = verdict.vips.iter().map(|vip| {
+            let marks = Marks { is_hidden: vip.is_hidden, is_unannounced: unannounced.contains(&vip.address) };
+            (vip.address, vip.eip.as_ref(), marks)
+        });
 
         let mut entries = Vec::new();
-        for (address, eip, is_hidden) in vips.chain(unserved).take(MAX_ADDRESSES) {
+        for (address, eip, marks) in vips.chain(unserved).take(MAX_ADDRESSES) {
             let restrictions = match eip.and_then(|eip| self.0.get(eip)) {
                 Some(of_eip) => of_eip,
                 None => service.recorded_restrictions(address),
             };
-            entries.extend(restrictions_entry(address, is_hidden, restrictions));
+            entries.extend(marks.entry(address, restrictions));
         }
 
         let lacks_eip = verdict.vips.iter().any(|vip| vip.eip.is_none());

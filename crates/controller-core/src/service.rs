@@ -32,13 +32,13 @@ pub(crate) fn project(
     announcers: &Announcers<'_>,
     restrictions: &RouteRestrictions,
 ) -> Option<ServiceProjection> {
-    let restricted = restrictions.condition(service, verdict);
     if verdict.ours.is_err() {
-        return project_unserved(service, verdict, restricted);
+        return project_unserved(service, verdict, restrictions.condition(service, verdict, &[]));
     }
 
     let (assigned, announced) = service_conditions(service, verdict, announcers);
     let record = announcers.without_announced(verdict.record(service), verdict);
+    let restricted = restrictions.condition(service, verdict, &record.unannounced);
     let conditions = [Some(assigned), announced, opted_in(service), request_ignored(&record), restricted];
     Some(ServiceProjection {
         ingress: ingress(service, verdict),

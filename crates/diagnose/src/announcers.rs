@@ -89,8 +89,6 @@ impl VipFinding<'_> {
     /// The worst finding has the lowest rank. A problem says more than a wait.
     fn rank(&self) -> u8 {
         match self.status {
-            // After `kubectl replace`, only this reason keeps the nodes from taking the address of the other host.
-            ConditionStatus::False if self.reason == Reason::AddressConflict => 0,
             // The user wants this state, so it hides no problem of another address.
             ConditionStatus::False if self.reason == Reason::AddressHidden => 4,
             ConditionStatus::False if self.reason != Reason::NotYetAnnounced => 1,
@@ -206,22 +204,12 @@ impl<'a> Announcers<'a> {
         Some(condition(ANNOUNCED, worst.status, worst.reason, text))
     }
 
-    /// The record without the vips that a node announces. After all vips were announced, the earlier addresses do not
-    /// matter either.
+    /// The record in which the vips that a node announces are no longer `unannounced`.
     #[must_use]
     pub fn without_announced(&self, mut record: Record, verdict: &Verdict) -> Record {
-        if record.unannounced.is_empty() {
-            return record;
-        }
-
-        let waiting: BTreeSet<IpAddr> =
-            verdict.vips.iter().filter(|vip| !self.may_be_announced(vip)).map(|vip| vip.address).collect();
-        if waiting.is_empty() {
-            record.unannounced.clear();
-        } else {
-            let held: BTreeSet<IpAddr> = verdict.addresses().collect();
-            record.unannounced.retain(|address| waiting.contains(address) || !held.contains(address));
-        }
+        let is_announced =
+            |address: &IpAddr| verdict.vips.iter().any(|vip| vip.address == *address && self.may_be_announced(vip));
+        record.unannounced.retain(|address| !is_announced(address));
         record
     }
 
@@ -284,13 +272,6 @@ impl<'a> Announcers<'a> {
     /// What the condition of this Service says about the vip.
     pub(crate) fn finding_for(&self, vip: &Vip, service: &ServiceId) -> VipFinding<'a> {
         let finding = self.finding(vip);
-        let cannot_probe = matches!(Reason::named(finding.reason), Reason::NoMatchingEip | Reason::InterfaceNotFound);
-        if cannot_probe && !self.is_advertised(vip) && self.causes.was_withheld_for_conflict(vip, service) {
-            // The reason must stay, because it stands in for the record after `kubectl replace`.
-            let message = format!("{}; a host outside the cluster answered an earlier probe", finding.message);
-            return found(ConditionStatus::False, Reason::AddressConflict, message);
-        }
-
         let Some(reports) = self.unserved.get(&(vip.address, service)) else { return finding };
 
         // The report of a dead owner expires only after 40 s.

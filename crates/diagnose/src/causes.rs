@@ -11,7 +11,7 @@ use ironlb_ipam::Vip;
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
     Eip, EipName, InterfaceChoice, InterfaceName, Node, NodeName, Prefix, Reason, ReportedInterface, RouteSettings,
-    ServiceId, Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
+    Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
 };
 
 use crate::obstacle::{Obstacle, Protocol, obstacle};
@@ -110,13 +110,6 @@ impl<'a> Causes<'a> {
     /// The subnets of an interface of this node.
     pub(crate) fn subnets_of(&self, node: &NodeName, interface: &InterfaceName) -> BTreeSet<Prefix> {
         self.snapshot.speakers.get(node).into_iter().flat_map(|report| subnets(report.prefixes_of(interface))).collect()
-    }
-
-    /// True if no node has announced the vip yet, and the condition of the Service gives a conflict as the reason.
-    pub(crate) fn was_withheld_for_conflict(&self, vip: &Vip, id: &ServiceId) -> bool {
-        let Some(service) = self.snapshot.services.get(id) else { return false };
-        service.record.unannounced.contains(&vip.address)
-            && service.condition(ANNOUNCED).is_some_and(|shown| shown.reason == Reason::AddressConflict)
     }
 
     /// The node that has the vip as its own address on purpose, and true if the node is alive.

@@ -36,12 +36,12 @@ fn all_vips(services: &[ServiceVerdict]) -> impl Iterator<Item = (&Service, &Vip
 /// True if the vip would be hidden if only this Service had it.
 fn would_hide(service: &Service, vip: &Vip, snapshot: &Snapshot) -> bool {
     let Some(eip) = vip.eip.as_ref().and_then(|name| snapshot.eips.get(name)) else {
-        return service.hides(vip.address);
+        return service.marks(vip.address).is_hidden;
     };
     match &eip.announced_services {
         AnnouncedServices::All => false,
         AnnouncedServices::Matching(selectors) => !selectors.iter().any(|selector| selector.matches(&service.labels)),
-        AnnouncedServices::Unreadable => service.hides(vip.address) || !has_known_state(service, vip),
+        AnnouncedServices::Unreadable => service.marks(vip.address).is_hidden || !has_known_state(service, vip),
     }
 }
 

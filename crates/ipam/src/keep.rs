@@ -481,7 +481,7 @@ fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -
 /// asked for it.
 fn is_used_by_other_host(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     view.taken.is_in_conflict(address)
-        && service.record.unannounced.contains(&address)
+        && service.marks(address).is_unannounced
         && !service.asks_for(address)
         && !view.snapshot.speakers.values().any(|report| report.owned.contains_key(&address))
 }

@@ -178,10 +178,7 @@ impl Verdict {
     #[must_use]
     pub fn record(&self, service: &Service) -> Record {
         let addresses = self.allocations_to_record(service);
-
-        let new = self.vips.iter().filter(|vip| vip.is_new && !vip.is_restored).map(|vip| vip.address);
-        let mut unannounced = service.record.unannounced.clone();
-        unannounced.extend(new.filter(|address| !service.record.unannounced.contains(address)));
+        let unannounced = addresses.iter().map(|one| one.ip).filter(|ip| self.is_unannounced(*ip, service)).collect();
 
         let mut ignored_requests = Vec::new();
         let mut overridden = Vec::new();
@@ -195,9 +192,16 @@ impl Verdict {
         }
 
         let inherited = self.inherited(service);
-        let mut record = Record { addresses, ignored_requests, overridden, unannounced, inherited };
-        record.limit_unannounced();
-        record
+        Record { addresses, ignored_requests, overridden, unannounced, inherited }
+    }
+
+    /// True if no node had announced this address at the last write, or if the Service gets it for the first time.
+    fn is_unannounced(&self, address: IpAddr, service: &Service) -> bool {
+        if service.has_in_status(address) {
+            return service.marks(address).is_unannounced;
+        }
+        let is_first_time = self.vips.iter().any(|vip| vip.address == address && !vip.is_restored);
+        is_first_time || service.record.unannounced.contains(&address)
     }
 
     /// The addresses that the Service holds, and those that it may still get back.

@@ -214,7 +214,7 @@ pub struct Eip {
     pub node_selector: Option<Selector>,
     /// `enforceSelectors`.
     pub enforce_selectors: bool,
-    /// `announcedServiceSelectors`. Speakers get no labels, so they ask [`Service::hides`] instead.
+    /// `announcedServiceSelectors`. Speakers get no labels, so they ask [`Service::marks`] instead.
     pub announced_services: AnnouncedServices,
     /// `sharing`.
     pub sharing: Sharing,

@@ -91,7 +91,7 @@ pub use service::record::{Allocated, Record};
 pub use service::reduced::{ReducedEndpoints, ReducedMap};
 pub use service::reducer::Reducer;
 pub use service::request::{Request, RequestDetails, RequestSource};
-pub use service::route_restrictions::restrictions_entry;
+pub use service::route_restrictions::Marks;
 pub use service::service_map::{EndpointsMap, Replaced, ServiceMap};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, PortName, Service, ShortVec, TrafficPolicy,

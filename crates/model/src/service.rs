@@ -428,10 +428,9 @@ impl Service {
         self.trim_conditions();
         self.ingress.shrink_to_fit();
 
-        let mut record = Record::of(self.record.allocated());
-        record.unannounced = self.record.unannounced;
+        let record = Record::of(self.record.allocated());
         // A request matters to speakers only while its address is new.
-        let requested = self.requested.iter().copied().filter(|address| record.unannounced.contains(address)).collect();
+        let requested = self.requested.iter().copied().filter(|address| self.marks(*address).is_unannounced).collect();
 
         let sharing_key = self.details.and_then(|details| details.sharing_key);
         let details = sharing_key.is_some().then(|| Box::new(RequestDetails { sharing_key, ..Default::default() }));

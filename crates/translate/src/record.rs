@@ -61,16 +61,13 @@ pub fn record(text: &str) -> Record {
     let addresses = read.addresses.into_iter().map(|Address { ip, requested_eip }| Allocated { ip, requested_eip });
     let addresses =
         addresses.filter(|one| one.requested_eip.as_ref().is_none_or(|eip| eip.as_str().len() <= MAX_REQUEST));
-    let mut record = Record {
+    Record {
         addresses: first_distinct(addresses, |allocated| allocated.ip).collect(),
         ignored_requests: one_of_each_family(read.ignored_requests),
         overridden: read.overridden.into_iter().take(MAX_OVERRIDDEN).collect(),
-        unannounced: read.unannounced,
+        unannounced: first_distinct(read.unannounced, |ip| *ip).collect(),
         inherited: first_distinct(read.inherited, |ip| *ip).collect(),
-    };
-    record.limit_unannounced();
-    record.unannounced.shrink_to_fit();
-    record
+    }
 }
 
 /// The value of the annotation.
@@ -126,19 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_unannounced_addresses_are_read() {
-        let unannounced: Vec<IpAddr> = (0..100).map(|last| [192, 0, 2, last].into()).collect();
-        let read = record(&record_text(&Record { unannounced: unannounced.clone(), ..Record::default() }));
-        assert_eq!(read.unannounced, unannounced[100 - 16..]);
-    }
-
-    #[test]
     fn only_eight_addresses_are_read() {
         let many: Vec<IpAddr> = (0..100).map(|last| [192, 0, 2, last].into()).collect();
+        let with_all =
+            |all: Vec<IpAddr>| Record { inherited: all.clone(), unannounced: all.clone(), ..Record::of(all) };
 
-        let read = record(&record_text(&Record { inherited: many.clone(), ..Record::of(many.clone()) }));
+        let read = record(&record_text(&with_all(many.clone())));
 
-        assert_eq!(read, Record { inherited: many[..8].to_vec(), ..Record::of(many[..8].to_vec()) });
+        assert_eq!(read, with_all(many[..8].to_vec()));
     }
 
     #[test]
@@ -149,7 +141,7 @@ mod tests {
             addresses: long(8).map(|ip| Allocated { ip, requested_eip: requested_eip.clone() }).collect(),
             ignored_requests: long(1).chain([IpAddr::from([192, 0, 2, 100])]).collect(),
             overridden: vec!["a".repeat(253); MAX_OVERRIDDEN],
-            unannounced: long(16).collect(),
+            unannounced: long(8).collect(),
             inherited: long(8).collect(),
         };
 

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use ironlb_api::names::{annotation, condition, finalizer, label, manager};
 use ironlb_model::well_known::LOAD_BALANCER_CLASS;
 use ironlb_model::{
-    Announcement, ConditionStatus, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, IssueReason, ObjectRef,
-    OptIn, Port, PortName, Prefix, Reason, Service, ServiceId, TrafficPolicy, Transport,
+    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, IssueReason, ObjectRef, OptIn, Port,
+    PortName, Prefix, Service, ServiceId, TrafficPolicy, Transport,
 };
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
@@ -92,28 +92,12 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         id,
     };
 
-    // `kubectl replace` removes the record. The speakers would take the address from the other host before the
-    // controller could write the record again. A hidden address may not have had its probe yet.
-    if read.record.is_empty() {
-        let is_withheld = is_withheld_for_conflict(&read);
-        read.record.unannounced = read.addresses().filter(|address| is_withheld || read.hides(*address)).collect();
-        read.record.limit_unannounced();
-    }
-
     report_unknown_annotation(meta, &mut problems);
     requests::read(meta, spec, &mut read, &mut problems);
     if let Some(of_calico) = calico_request(meta) {
         read.details.get_or_insert_default().of_calico = of_calico;
     }
     (read, problems.issues)
-}
-
-/// True if no node announces an address of the Service, because another host answered its first probe.
-///
-/// The reason of `AddressAssigned` does not show this, because a live address can be in conflict too.
-fn is_withheld_for_conflict(service: &Service) -> bool {
-    let Some(announced) = service.condition(condition::ANNOUNCED) else { return false };
-    announced.status == ConditionStatus::False && announced.reason == Reason::AddressConflict
 }
 
 /// Calico accepts one address of each family.

@@ -20,6 +20,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 pub use any::{any_snapshot, check, finds};
+use ironlb_model::well_known::condition::ROUTE_RESTRICTIONS;
 use ironlb_model::{
     ADDRESS_ASSIGNED, AddressRange, Announcement, Change, Condition, ConditionStatus, ConditionWrite, Eip, EipPatch,
     EipStatus, FamilyPolicy, IngressAddress, InterfaceName, IpFamily, Labels, MacAddr, Namespace, Node, NodeName,
@@ -96,6 +97,24 @@ pub fn service(id: &str) -> Service {
         status_writer: None,
         id,
     }
+}
+
+/// Marks the addresses in the status as the controller does before a node has announced them.
+pub fn mark_unannounced(service: &mut Service) {
+    let marks = ironlb_model::Marks { is_unannounced: true, ..Default::default() };
+    let entries: Vec<String> = service.addresses().filter_map(|address| marks.entry(address, "")).collect();
+    remove_address_marks(service);
+    service.conditions.push(Condition {
+        kind: ROUTE_RESTRICTIONS.into(),
+        status: ConditionStatus::True,
+        reason: ironlb_model::Reason::CopiedFromEip.name().into(),
+        message: entries.join("; "),
+    });
+}
+
+/// Makes the addresses of the Service count as announced, and as not hidden.
+pub fn remove_address_marks(service: &mut Service) {
+    service.conditions.retain(|condition| condition.kind != ROUTE_RESTRICTIONS);
 }
 
 /// Builder methods for a [`Service`], so that a test names only the fields that matter.

@@ -232,7 +232,7 @@ fn a_last_resort_claims_a_new_vip_only_if_the_common_node_may_not_know_it() {
     let mut site = sharing(site(2, 0), &[("n/a", Local, &[0, 1]), ("n/b", Local, &[0])]);
     edit_eip(&mut site, |eip| eip.conflict_detection = ConflictDetection::Enforce);
     for service in site.services.values_mut() {
-        std::sync::Arc::make_mut(service).record.unannounced = [vip(0)].into();
+        ironlb_testkit::mark_unannounced(std::sync::Arc::make_mut(service));
     }
     let candidates = [0, 1].map(node_name).into();
     let mut view = LocalView { interfaces: interfaces(1), candidates, ..LocalView::new(node_name(1)) };

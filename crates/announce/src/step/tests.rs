@@ -47,7 +47,7 @@ fn the_memory_forgets_vips_that_are_gone() {
 #[test]
 fn a_conflict_keeps_its_interface_after_the_eip_is_deleted() {
     let (mut site, mut view, mut memory) = (site(1, 1), view(), Memory::default());
-    edit_service(&mut site, "s0", |service| service.record.unannounced = [vip(0)].into());
+    edit_service(&mut site, "s0", ironlb_testkit::mark_unannounced);
     view.used.insert(vip(0), "02:00:00:00:00:ee".parse().unwrap());
     let _ = step(&site, &view, &mut memory, at(0));
 

@@ -45,18 +45,50 @@ fn label_is_removed_if_the_name_of_the_eip_does_not_fit() {
 }
 
 #[test]
-fn new_address_is_recorded_until_a_node_announces_it() {
-    let pool = eip("a", "10.0.0.1").default_eip();
-    let mut new = snapshot(std::slice::from_ref(&pool), &[service("n/s")]);
-    assert_eq!(projected(&new).unwrap().record.unannounced, ips(&["10.0.0.1"]));
-    let restored = service("n/s").with(|s| s.record = record(&["10.0.0.1"]));
-    assert!(projected(&snapshot(&[pool], &[restored])).unwrap().record.unannounced.is_empty());
-    // The first address was used by another host.
-    let written = service("n/s").holds(&["10.0.0.1"]).with(|s| s.record.unannounced = ips(&["10.0.0.9", "10.0.0.1"]));
-    new.services.insert(written.id.clone(), std::sync::Arc::new(written));
-    assert_eq!(projected(&new).unwrap().record.unannounced, ips(&["10.0.0.9", "10.0.0.1"]));
-    add_speaker(&mut new, "n1", &[("10.0.0.1", "eth0")], &[]);
-    assert!(projected(&new).unwrap().record.unannounced.is_empty());
+fn address_is_marked_and_recorded_until_a_node_announces_it() {
+    const VIP: &str = "10.0.0.1";
+    struct Row {
+        name: &'static str,
+        service: Service,
+        has_eip: bool,
+        is_answered: bool,
+        is_unannounced: bool,
+    }
+    let recorded = |service: &mut Service| service.record = record(&[VIP]);
+    let copied = |service: &mut Service| service.record = Record { unannounced: ips(&[VIP]), ..record(&[VIP]) };
+    let marked = || service("n/s").holds(&[VIP]).with(mark_unannounced);
+    let row = |name, service, is_unannounced| Row { name, service, has_eip: true, is_answered: false, is_unannounced };
+    let rows = [
+        row("allocated", service("n/s"), true),
+        row("adopted", service("n/s").holds(&[VIP]), false),
+        row("replaced before its first announcement", marked(), true),
+        row("only the record lists it", service("n/s").holds(&[VIP]).with(copied), false),
+        row("restored", service("n/s").with(recorded), false),
+        row("restored before its first announcement", service("n/s").with(copied), true),
+        Row { is_answered: true, ..row("announced", marked(), false) },
+        Row { has_eip: false, ..row("the Eip is deleted", marked().with(copied), true) },
+        Row { has_eip: false, is_answered: true, ..row("announced without an Eip", marked().with(copied), false) },
+    ];
+
+    for Row { name, service, has_eip, is_answered, is_unannounced } in rows {
+        let eips = Vec::from_iter(has_eip.then(|| eip("a", VIP).default_eip()));
+        let mut site = snapshot(&eips, std::slice::from_ref(&service));
+        add_speaker(&mut site, "n1", if is_answered { &[(VIP, "eth0")] } else { &[] }, &[]);
+
+        let ServiceProjection { record, conditions, .. } = projected(&site).unwrap();
+
+        assert_eq!(Service { conditions, ..service }.marks(ip(VIP)).is_unannounced, is_unannounced, "{name}");
+        assert_eq!(record.unannounced.contains(&ip(VIP)), is_unannounced, "{name}");
+    }
+}
+
+#[test]
+fn restored_service_keeps_its_unannounced_address_in_the_record_while_it_waits_for_the_eip() {
+    let saved = Record { unannounced: ips(&["10.0.0.1"]), ..record(&["10.0.0.1"]) };
+
+    let site = snapshot(&[], &[service("n/s").with(|service| service.record = saved.clone())]);
+
+    assert_eq!(projected(&site).unwrap().record, saved);
 }
 
 #[test]
@@ -191,7 +223,7 @@ fn one_patch_writes_everything() {
     assert_eq!(patch.label, Some(Change::Set("a".into())));
     assert_eq!(patch.record.unwrap().addresses, record(&["10.0.0.1"]).addresses);
     assert!(patch.remove_finalizer);
-    assert_eq!(patch.conditions.len(), 3);
+    assert_eq!(patch.conditions.len(), 4);
     assert_eq!(events[0], "Normal Assigned: assigned address 10.0.0.1");
     assert!(events[1].starts_with("Warning SpeakerNotReady: no speaker is reporting"), "{events:?}");
     assert_eq!(patch_of(&snapshot(&[pool()], &[after(&fresh)])), None);
@@ -310,7 +342,7 @@ fn only_services_that_were_ours_are_cleared() {
     assert_eq!(patch.label, Some(Change::Remove));
     assert_eq!(patch.record, Some(Record::default()));
     assert!(patch.conditions.iter().all(|write| matches!(write, ConditionWrite::Remove { .. })));
-    assert_eq!(patch.conditions.len(), 3);
+    assert_eq!(patch.conditions.len(), 4);
     assert_eq!(events, ["Normal Released: released address 10.0.0.1"]);
     let never = service("n/s").with(|s| s.opt_in = OptIn::Absent);
     assert_eq!(patch_of(&snapshot(&[pool()], &[never])), None);

@@ -827,17 +827,6 @@ fn missing_policy_is_the_cause_although_sessions_are_established() {
 }
 
 #[test]
-fn conflict_is_not_hidden_by_a_problem_of_the_other_family() {
-    let mut site = holding(&["10.0.0.1", "fd00::1"]);
-
-    add_speaker(&mut site, "n1", &[], &[("10.0.0.1", "NoEndpoints", "m"), ("fd00::1", "AddressConflict", "m")]);
-
-    let Shown { reason, .. } = announced(&site).unwrap();
-    assert_eq!(reason, "AddressConflict");
-}
-
-/// Routers may reach the vip already, so a later conflict must not replace it.
-#[test]
 fn bgp_vip_that_a_truncated_report_may_omit_is_no_longer_new() {
     let mut site = holding(&["10.0.0.1"]);
     the_eip(&mut site).announcement = ironlb_model::Announcement::Bgp;

@@ -173,18 +173,17 @@ fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
 #[test]
 fn only_an_address_that_was_never_announced_is_replaced() {
     use ConflictDetection::{Enforce, Warn};
-    let new = |earlier: &[&str]| {
-        service("n/b").holds(&["10.0.0.1"]).with(|s| s.record.unannounced = ips(&[earlier, &["10.0.0.1"]].concat()))
-    };
-    let listed = || new(&[]).with(|s| s.external_ips = ips(&["10.0.0.1"]));
+    let new = || service("n/b").holds(&["10.0.0.1"]).with(mark_unannounced);
+    let forged = service("n/b").holds(&["10.0.0.1"]).with(|s| s.record.unannounced = ips(&["10.0.0.1"]));
+    let listed = || new().with(|s| s.external_ips = ips(&["10.0.0.1"]));
 
     for (what, detection, service, held) in [
-        ("new", Enforce, new(&[]), "10.0.0.2"),
-        ("new, warned", Warn, new(&[]), "10.0.0.1"),
+        ("new", Enforce, new(), "10.0.0.2"),
+        ("new, warned", Warn, new(), "10.0.0.1"),
         ("announced", Enforce, service("n/b").holds(&["10.0.0.1"]), "10.0.0.1"),
-        ("requested", Enforce, new(&[]).requested(&["10.0.0.1"]), "10.0.0.1"),
+        ("requested", Enforce, new().requested(&["10.0.0.1"]), "10.0.0.1"),
         ("in externalIPs", Enforce, listed(), "10.0.0.1"),
-        ("with a record that claims many tries", Enforce, new(&["10.0.0.9"; 15]), "10.0.0.2"),
+        ("new only by its record", Enforce, forged, "10.0.0.1"),
     ] {
         let plan = plan(&snapshot(&[two(detection)], std::slice::from_ref(&service)), &claimed(&["10.0.0.1"]));
 
@@ -192,7 +191,7 @@ fn only_an_address_that_was_never_announced_is_replaced() {
     }
 
     // The user reads the same about both kinds of request.
-    let [by_entry, by_annotation] = [listed(), new(&[]).requested(&["10.0.0.1"])].map(|service| {
+    let [by_entry, by_annotation] = [listed(), new().requested(&["10.0.0.1"])].map(|service| {
         let plan = plan(&snapshot(&[two(Enforce)], &[service]), &claimed(&["10.0.0.1"]));
         let verdict = plan.verdict(&ServiceId::new("n", "b")).unwrap();
         (verdict.unmet.clone(), verdict.notes.clone(), verdict.advice.clone())
@@ -200,7 +199,7 @@ fn only_an_address_that_was_never_announced_is_replaced() {
     assert_eq!(by_entry, by_annotation);
 
     // The report of the node is newer than the Service.
-    let mut snapshot = snapshot(&[two(Enforce)], &[new(&[])]);
+    let mut snapshot = snapshot(&[two(Enforce)], &[new()]);
     add_speaker(&mut snapshot, "n1", &[("10.0.0.1", "eth0")], &[]);
     assert_eq!(vips(&plan(&snapshot, &claimed(&["10.0.0.1"])), "n/b"), ips(&["10.0.0.1"]));
 }

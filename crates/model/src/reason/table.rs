@@ -348,8 +348,9 @@ reasons! {
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, \
              so that ironlb can detect when it changes.",
             "";
-        CopiedFromEip: Info, "The condition `ironlb.io/RouteRestrictions` records whether an address is hidden, and the \
-             peers and communities of the Eip, so that they still apply if the Eip is deleted.",
+        CopiedFromEip: Info, "The condition `ironlb.io/RouteRestrictions` records whether an address is hidden, not \
+             announced yet or not served. It also has the peers and communities of the Eip, so that they still apply if \
+             the Eip is deleted.",
             "",
             "eip.md#move-addresses-to-another-eip";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select \

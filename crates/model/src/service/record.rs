@@ -19,14 +19,8 @@ pub struct Record {
     /// The values of annotations that an annotation of another project overrides. Such a value stays overridden if the
     /// user copies it to ironlb's annotation, because a new name for an old request must move no address.
     pub overridden: Vec<String>,
-    /// The addresses that the Service got and that no node has announced yet, the oldest first. Also those that the
-    /// Service has lost, because another host uses them.
-    ///
-    /// Such an address has no clients yet, so it may yield to another host. Four crates have a part in this:
-    /// - `ipam` adds each new address (`Verdict::record`), and replaces one in conflict (`is_used_by_other_host`).
-    /// - `announce` treats the address as new, so that speakers probe it first (`Vip::is_new`).
-    /// - `diagnose` removes the address when a node announces it (`without_announced`).
-    /// - `translate` restores the list if the annotation is lost during a conflict (`is_withheld_for_conflict`).
+    /// The `addresses` that no node has announced yet. This is a copy of [`Marks::is_unannounced`](crate::Marks), and
+    /// counts only for an address that returns after the status was lost.
     pub unannounced: Vec<IpAddr>,
     /// The addresses that another load balancer gave the Service. Its controller may clear the status while it is
     /// removed. At most [`Self::MAX_ADDRESSES`].
@@ -47,14 +41,6 @@ impl Record {
     /// ironlb serves this many addresses of a Service, in both families together. Chosen: their entries fit into the 32
     /// KiB of the message of `ironlb.io/RouteRestrictions`, and a tenant can get as many by editing the record.
     pub const MAX_ADDRESSES: usize = 8;
-
-    /// Chosen: all tries in a row, in both families.
-    const MAX_UNANNOUNCED: usize = 16;
-
-    /// Removes the oldest unannounced addresses above their limit.
-    pub fn limit_unannounced(&mut self) {
-        self.unannounced.drain(..self.unannounced.len().saturating_sub(Self::MAX_UNANNOUNCED));
-    }
 
     /// The record of a Service that got these addresses and named no Eip.
     pub fn of(addresses: impl IntoIterator<Item = IpAddr>) -> Self {

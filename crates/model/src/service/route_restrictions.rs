@@ -1,12 +1,12 @@
-//! The condition `ironlb.io/RouteRestrictions`, which marks hidden addresses, and keeps a route private after its Eip
-//! was deleted.
+//! The condition `ironlb.io/RouteRestrictions`, which has the [`Marks`] of each address, and keeps a route private after
+//! its Eip was deleted.
 //!
-//! The controller copies the restrictions of the Eip to the Service. Each speaker reads the mark, and one that has
-//! never seen the Eip reads the rest. They are in a condition, because tenants and GitOps tools change annotations. The message has one entry for
-//! each address, and later versions must be able to read it:
+//! The controller copies the restrictions of the Eip to the Service. Each speaker reads the marks, and one that has
+//! never seen the Eip reads the rest. They are in a condition, because tenants and GitOps tools change annotations. The
+//! message has one entry for each address, and later versions must be able to read it:
 //!
 //! ```text
-//! 192.0.2.7 peers=inside,lab communities=65535:65281; 2001:db8::7 hidden=true largeCommunities=64496:1:2
+//! 192.0.2.7 peers=inside,lab communities=65535:65281; 2001:db8::7 hidden=true unannounced=true largeCommunities=64496:1:2
 //! ```
 
 use std::collections::BTreeSet;
@@ -19,19 +19,47 @@ use crate::{Advertisement, RouteSettings, Service};
 /// communities fit into one UPDATE.
 const MAX_LIST: usize = 1024;
 
-/// The first field in the entry of an address that no node may announce.
 const HIDDEN: &str = "hidden=true";
+const UNANNOUNCED: &str = "unannounced=true";
 
-/// The entry of an address in the message. `restrictions` is from [`RouteSettings::restrictions`]. `None` if nothing
-/// is restricted.
-#[must_use]
-pub fn restrictions_entry(address: IpAddr, is_hidden: bool, restrictions: &str) -> Option<String> {
-    match (is_hidden, restrictions) {
-        (false, "") => None,
-        (false, _) => Some(format!("{address} {restrictions}")),
-        (true, "") => Some(format!("{address} {HIDDEN}")),
-        (true, _) => Some(format!("{address} {HIDDEN} {restrictions}")),
+/// What the controller has recorded about one address of a Service.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Marks {
+    /// True if no node may announce the address. A shared address is hidden if all its Services have the mark.
+    pub is_hidden: bool,
+    /// True if no node has announced the address since ironlb allocated it.
+    ///
+    /// Such an address has no clients yet, so it may yield to another host. Three crates have a part in this:
+    /// - `ipam` marks each new address (`Verdict::record`), and replaces one in conflict (`is_used_by_other_host`).
+    /// - `announce` treats the address as new, so that speakers probe it first (`Vip::is_new`).
+    /// - `diagnose` ends the mark when a node announces the address (`without_announced`).
+    pub is_unannounced: bool,
+}
+
+impl Marks {
+    /// The entry of an address in the message. `restrictions` is from [`RouteSettings::restrictions`]. `None` if there
+    /// is nothing to record.
+    #[must_use]
+    pub fn entry(self, address: IpAddr, restrictions: &str) -> Option<String> {
+        let all =
+            [(self.is_hidden, HIDDEN), (self.is_unannounced, UNANNOUNCED), (!restrictions.is_empty(), restrictions)];
+        let fields: Vec<&str> = all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, field)| field).collect();
+        (!fields.is_empty()).then(|| format!("{address} {}", fields.join(" ")))
     }
+
+    /// Splits the fields of an entry into its marks and its restrictions.
+    fn split(mut fields: &str) -> (Self, &str) {
+        let is_hidden = take_field(&mut fields, HIDDEN);
+        let is_unannounced = take_field(&mut fields, UNANNOUNCED);
+        (Self { is_hidden, is_unannounced }, fields)
+    }
+}
+
+/// Removes `field` from the start of `fields`. Returns true if it was there.
+fn take_field(fields: &mut &str, field: &str) -> bool {
+    let Some(rest) = fields.strip_prefix(field) else { return false };
+    *fields = rest.trim_start();
+    true
 }
 
 impl RouteSettings {
@@ -65,17 +93,16 @@ impl RouteSettings {
 }
 
 impl Service {
-    /// True if the controller has marked this address as hidden. A shared address is hidden if all its Services have
-    /// the mark.
+    /// The marks of this address in the condition.
     #[must_use]
-    pub fn hides(&self, address: IpAddr) -> bool {
-        self.recorded_fields(address).starts_with(HIDDEN)
+    pub fn marks(&self, address: IpAddr) -> Marks {
+        Marks::split(self.recorded_fields(address)).0
     }
 
     /// The restrictions of this address in the condition, in the form of [`RouteSettings::restrictions`].
     #[must_use]
     pub fn recorded_restrictions(&self, address: IpAddr) -> &str {
-        self.recorded_fields(address).trim_start_matches(HIDDEN).trim_start()
+        Marks::split(self.recorded_fields(address)).1
     }
 
     fn recorded_fields(&self, address: IpAddr) -> &str {

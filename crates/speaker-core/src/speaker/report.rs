@@ -27,9 +27,11 @@ impl MissingHellos {
 /// in a report.
 fn vips_to_list(mut owned: Vec<(&IpAddr, &InterfaceName)>, snapshot: &Snapshot) -> BTreeMap<IpAddr, InterfaceName> {
     if owned.len() > MAX_OWNED {
-        let new: BTreeSet<&IpAddr> =
-            snapshot.services.values().flat_map(|service| &service.record.unannounced).collect();
-        owned.sort_by_key(|(vip, _)| !new.contains(vip));
+        let mut new = BTreeSet::new();
+        for service in snapshot.services.values() {
+            new.extend(service.addresses().filter(|address| service.marks(*address).is_unannounced));
+        }
+        owned.sort_by_key(|(vip, _)| !new.contains(*vip));
         owned.truncate(MAX_OWNED);
     }
     owned.into_iter().map(|(vip, name)| (*vip, name.clone())).collect()

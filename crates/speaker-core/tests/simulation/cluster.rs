@@ -384,7 +384,7 @@ impl Cluster {
     pub(crate) fn forget_announcements(&mut self) {
         if self.bug != Bug::NeverProbes {
             for service in Arc::make_mut(&mut self.site).services.values_mut().map(Arc::make_mut) {
-                service.record.unannounced = service.addresses().collect();
+                ironlb_testkit::mark_unannounced(service);
             }
         }
     }

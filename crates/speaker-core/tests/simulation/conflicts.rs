@@ -82,7 +82,7 @@ fn address_of_a_host_that_has_gone_is_served_only_after_a_request() {
     }
 }
 
-/// After `kubectl replace`, the live address of a dual-stack Service is read as unannounced if the other is withheld.
+/// A live address keeps its mark until the controller has seen the report of its owner.
 #[test]
 fn live_vip_keeps_its_owner_if_it_is_read_as_unannounced() {
     let mut cluster = Cluster::new(3, 2, 1, Bug::None);
@@ -91,7 +91,7 @@ fn live_vip_keeps_its_owner_if_it_is_read_as_unannounced() {
     let before = cluster.owners();
 
     cluster.used = cluster.vips.iter().copied().collect();
-    edit_services(&mut cluster, |service| service.record.unannounced = service.addresses().collect());
+    edit_services(&mut cluster, ironlb_testkit::mark_unannounced);
     cluster.run(10_000);
 
     assert_eq!(cluster.owners(), before);

@@ -444,7 +444,7 @@ fn a_report_lists_some_vips_and_counts_all() {
     let mut site = site(1, 10_050);
     let last = site.services.values_mut().max_by_key(|service| service.addresses().next()).unwrap();
     let new = last.addresses().next().unwrap();
-    Arc::make_mut(last).record.unannounced = vec![new];
+    ironlb_testkit::mark_unannounced(Arc::make_mut(last));
     let mut lan = Lan::new(1, Timing::default(), &site);
     lan.run(Duration::from_secs(3), |_| {});
     let report = &lan.speakers[0].decision.as_ref().unwrap().report.shared;

@@ -96,7 +96,7 @@ fn each_protocol_fails_alone_and_its_reason_is_reported_once() {
 #[test]
 fn new_vip_is_advertised_after_its_probe_or_if_no_node_can_probe() {
     let mut site = both();
-    edit_service(&mut site, "s0", |service| service.record.unannounced = [vip(0)].into());
+    edit_service(&mut site, "s0", ironlb_testkit::mark_unannounced);
     assert_eq!(outcome(&site, on_lan).advertising, 0, "the probe runs");
     let used = |n| LocalView { used: (n == 0).then(|| (vip(0), MacAddr([2; 6]))).into_iter().collect(), ..on_lan(n) };
     assert_eq!(outcome(&site, used).advertising, 0, "one node has found another host");

@@ -23,7 +23,7 @@ struct Site {
     /// The minute of each probe that another host has answered.
     failures: Vec<u64>,
     service_writes: usize,
-    /// True if the tenant removes all earlier addresses from the record.
+    /// True if the tenant removes the record after each try.
     forges_records: bool,
 }
 
@@ -70,7 +70,7 @@ impl Site {
                 }
             }
             if self.forges_records {
-                service.record.unannounced = service.addresses().collect();
+                service.record = Default::default();
             }
         }
         report.conflicts.truncate(MAX_CONFLICTS);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ironlb_ipam::AddressConflict;
-use ironlb_model::{ConflictDetection, Eip, EipName, FamilyPolicy, ServiceId, Snapshot};
+use ironlb_model::{ConflictDetection, Eip, EipName, ServiceId, Snapshot};
 
 use crate::testing::*;
 use crate::{Action, Memory, Step};
@@ -31,7 +31,7 @@ fn conflict_causes_one_event_and_ends_by_itself() {
     let mut memory = memory();
     settle(&mut snapshot, &mut memory, 1);
     // A node has announced the address, so the Service keeps it.
-    Arc::make_mut(snapshot.services.get_mut(&ServiceId::new("n", "a")).unwrap()).record.unannounced.clear();
+    remove_address_marks(Arc::make_mut(snapshot.services.get_mut(&ServiceId::new("n", "a")).unwrap()));
 
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 7)]);
     let (rest, events) = settle(&mut snapshot, &mut memory, 100);
@@ -106,22 +106,4 @@ fn explain_shows_conflicts_from_reports_and_conditions() {
     snapshot.services.insert(ServiceId::new("n", "c"), Arc::new(requested));
     let explanation = explain(&snapshot, &ServiceId::new("n", "c")).unwrap();
     assert_eq!(explanation.verdict.unmet[0].reason().name(), "AddressConflict");
-}
-
-/// After `kubectl replace`, both addresses are read as unannounced, because they have one condition.
-#[test]
-fn live_address_stays_if_it_is_read_as_unannounced_with_the_withheld_one() {
-    let both = ["10.0.0.1", "fd00::1"];
-    let pool = eip("a", "10.0.0.1,fd00::1-fd00::2").with(|e| e.conflict_detection = ConflictDetection::Enforce);
-    let dual = service("n/a").dual(FamilyPolicy::RequireDualStack).requested(&["10.0.0.1"]).holds(&both);
-    let replaced = with_reason(dual, "AddressConflict", 1).with(|s| s.record.unannounced = ips(&both));
-    let mut snapshot = snapshot(&[pool], &[replaced]);
-    add_speaker(&mut snapshot, "n1", &[("fd00::1", "eth0")], &[("10.0.0.1", "AddressConflict", "")]);
-    report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 7), ("fd00::1", 0xee, 7)]);
-
-    settle(&mut snapshot, &mut memory(), 1);
-
-    let after = &snapshot.services[&ServiceId::new("n", "a")];
-    assert_eq!(after.addresses().collect::<Vec<_>>(), ips(&both));
-    assert_eq!(after.record.unannounced, ips(&["10.0.0.1"]));
 }

@@ -26,7 +26,7 @@ impl Site {
         add_node(&mut site.0, "n1", "10.0.0.1", &[("eth0", &["10.0.0.1/24", "fd00::1/64"])]);
         site.reconcile();
         for one in services {
-            site.service(&one.id.name).record.unannounced.clear();
+            remove_address_marks(site.service(&one.id.name));
         }
         site
     }

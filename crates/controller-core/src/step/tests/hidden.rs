@@ -122,6 +122,19 @@ fn address_is_probed_when_the_label_arrives_unless_it_was_announced_before() {
 }
 
 #[test]
+fn kubectl_replace_does_not_change_whether_a_hidden_address_is_probed() {
+    for (name, one, is_probed) in [("new", service("n/s"), true), ("adopted", service("n/s").holds(&[FIRST]), false)] {
+        let mut site = settled(&[one]);
+
+        edit_service(&mut site, "n/s", remove_marks);
+        edit_service(&mut site, "n/s", add_label);
+        run_controller(&mut site);
+
+        assert_eq!(vips_of_speaker(&site), [(ip(FIRST), is_probed)], "{name}");
+    }
+}
+
+#[test]
 fn mark_outlasts_edits_of_the_eip_and_of_the_annotations() {
     type Edit = fn(&mut Snapshot);
     let edits: [(&str, Edit); 3] = [
@@ -160,7 +173,7 @@ fn mark_and_peers_are_both_kept_after_the_eip_is_deleted() {
     run_controller(&mut site);
 
     let shown = &site.services[&service("n/s").id];
-    assert!(shown.hides(ip(FIRST)));
+    assert!(shown.marks(ip(FIRST)).is_hidden);
     assert_eq!(shown.recorded_routes(ip(FIRST)).advertisements, [private]);
 }
 

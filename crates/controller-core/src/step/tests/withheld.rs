@@ -1,7 +1,7 @@
 //! An address that is withheld for a conflict stays withheld while Eips are edited, and a live address stays announced.
 //!
-//! The rules of `unannounced` are in four crates, so this test runs the decisions of the controller and of a speaker,
-//! and reads a replaced Service from its manifest. See "A new address" in `docs/design/ipam-rules.md`.
+//! The rules of `unannounced` are in three crates, so this test runs the decisions of the controller and of a speaker.
+//! See "A new address" in `docs/design/ipam-rules.md`.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -175,7 +175,7 @@ impl TestCluster {
                 }
             }
             Op::Delete(name) => drop(self.snapshot.eips.remove(&name.into())),
-            Op::Replace(id) => replace(Arc::make_mut(self.snapshot.services.get_mut(&service(id).id).unwrap())),
+            Op::Replace(id) => remove_marks(Arc::make_mut(self.snapshot.services.get_mut(&service(id).id).unwrap())),
             Op::NewLeader => self.leader = memory(),
             Op::RestartSpeaker => {
                 self.speaker = ironlb_announce::Memory::default();
@@ -279,22 +279,6 @@ impl TestCluster {
     }
 }
 
-/// Reads the record as a watch does after `kubectl replace`.
-fn replace(service: &mut Service) {
-    let ingress: Vec<_> = service.addresses().map(|ip| json!({"ip": ip})).collect();
-    let mut conditions = Vec::new();
-    for one in &service.conditions {
-        let time = "2026-01-02T03:04:05Z";
-        let status = one.status.as_str();
-        conditions.push(json!({"type": one.kind, "status": status, "reason": one.reason, "lastTransitionTime": time}));
-    }
-    let manifest = json!({"status": {"loadBalancer": {"ingress": ingress}, "conditions": conditions}});
-    let (read, _) = ironlb_translate::service(&from_value(manifest).unwrap());
-
-    remove_marks(service);
-    service.record = read.record;
-}
-
 fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String> {
     let (withheld, live) = (layout.address(1), layout.address(2));
     let mut cluster = TestCluster::new(layout, view_change);
@@ -306,7 +290,7 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
         check(was_released || !cluster.is_announced(withheld), || format!("{withheld} is taken from its host"))?;
         // The next probe would find the host again, but until then the Service shows another reason.
         check(was_released || !cluster.has_dropped_conflict, || format!("{withheld} has lost its conflict"))?;
-        check(cluster.service(LIVE).record.unannounced.is_empty(), || format!("{live} is unannounced again"))?;
+        check(!cluster.service(LIVE).marks(live).is_unannounced, || format!("{live} is unannounced again"))?;
     }
 
     check(cluster.is_announced(live), || format!("{live} is no longer announced"))?;
@@ -315,7 +299,7 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
     if is_lan_known && cluster.is_released() {
         check(cluster.is_announced(withheld), || format!("{withheld} is still withheld"))?;
     }
-    if !was_released {
+    if is_lan_known && !was_released {
         let shown = cluster.service(WITHHELD).condition(ANNOUNCED).unwrap();
         check(shown.reason == Reason::AddressConflict, || format!("{WITHHELD} shows {shown:?}"))?;
     }
@@ -326,7 +310,7 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
 fn new_only_with_an_eip(snapshot: &mut Snapshot) {
     if snapshot.eips.is_empty() {
         for service in snapshot.services.values_mut() {
-            Arc::make_mut(service).record.unannounced.clear();
+            remove_address_marks(Arc::make_mut(service));
         }
     }
 }
