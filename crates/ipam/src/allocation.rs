@@ -85,7 +85,7 @@ impl<'a> Allocation<'a> {
             pools,
             precedence: Precedence::new(snapshot, pools),
             reserved,
-            quotas: Quotas::new(snapshot, pools, reserved, &taken),
+            quotas: Quotas::new(pools, reserved, &taken),
             taken,
             cursor: FreeCursor::default(),
             listers: OnceCell::new(),

@@ -1,16 +1,17 @@
 //! How many addresses of an Eip a namespace may hold.
 //!
-//! A quota refuses new addresses. No Service loses an address. An address that several Services of a namespace share
-//! counts once. A reservation for a Service overrides the quota, and its address does not count.
+//! A quota refuses new addresses. No Service loses an address. Each address in a status counts, whoever serves it,
+//! because a tenant can make an address look like that of another load balancer. An address that several Services of a
+//! namespace share counts once.
+//! A reservation for a Service overrides the quota, and its address does not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, NamespaceName, Service, Snapshot};
+use ironlb_model::{EipIndex, NamespaceName, Service};
 
 use crate::allocatable::AllocatablePools;
 use crate::cause::RefusalCause;
-use crate::keep::is_held;
 use crate::reserved::Reserved;
 use crate::taken::Taken;
 
@@ -22,17 +23,12 @@ pub(crate) struct Quotas<'a> {
 }
 
 impl<'a> Quotas<'a> {
-    pub(crate) fn new(
-        snapshot: &Snapshot,
-        pools: &AllocatablePools<'a>,
-        reserved: &'a Reserved<'a>,
-        taken: &Taken<'a>,
-    ) -> Self {
+    pub(crate) fn new(pools: &AllocatablePools<'a>, reserved: &'a Reserved<'a>, taken: &Taken<'a>) -> Self {
         let mut quotas = Self { held: BTreeMap::new(), reserved };
         for (index, eip) in pools.all().filter(|(_, eip)| eip.addresses_per_namespace.is_some()) {
             quotas.held.insert(index, BTreeMap::new());
             for (address, holder) in eip.span.ranges().iter().flat_map(|range| taken.held_in(*range)) {
-                if pools.spanning(address) == Some(index) && is_held(holder, address, snapshot, pools) {
+                if pools.spanning(address) == Some(index) {
                     quotas.add(index, address, holder);
                 }
             }

@@ -152,3 +152,20 @@ fn address_that_is_reserved_for_its_holder_does_not_count() {
         assert_eq!(vips(&plan, "n/s"), ips(want), "{what}");
     }
 }
+
+#[test]
+fn address_counts_whoever_serves_it() {
+    let of_other_class = service("n/a").holds(&["10.0.0.1"]).with(|s| s.load_balancer_class = Some("other".to_owned()));
+    let mut site = snapshot(&[eip("a", "10.0.0.1-10.0.0.9").default_eip().quota(1)], &[]);
+    let object = "DaemonSet metallb-system/speaker".to_owned();
+    let product = ironlb_model::Product::MetalLb;
+    site.other_load_balancers.push(ironlb_model::OtherLoadBalancer { product, object, serves_classless: true });
+    let classless = service("n/a").holds(&["10.0.0.1"]);
+    let ours = service("n/b").with(|s| s.load_balancer_class = Some("ironlb.io/ironlb".to_owned()));
+
+    for holder in [of_other_class, classless] {
+        site.services = snapshot(&[], &[holder.clone(), ours.clone()]).services;
+
+        assert_eq!(reasons(&planned(&site), "n/b"), ["QuotaExceeded"], "{holder:?}");
+    }
+}
