@@ -7,8 +7,11 @@ use ironlb_ipam::Verdict;
 use ironlb_model::well_known::condition::ROUTE_RESTRICTIONS;
 use ironlb_model::{Condition, ConditionStatus, EipName, Marks, Reason, Service, Snapshot};
 
-/// Each vip has room for an entry.
-const MAX_ADDRESSES: usize = ironlb_model::Record::MAX_ADDRESSES;
+/// Each vip has room for an entry with restrictions.
+const MAX_RESTRICTED: usize = ironlb_model::Record::MAX_ADDRESSES;
+
+/// Further entries have only marks. Chosen: these fit into the rest of the 32 KiB of a message.
+const MAX_ENTRIES: usize = 64;
 
 /// The restrictions of each Eip. They are computed once in a round, because an Eip can name 10,000 peers.
 pub(crate) struct RouteRestrictions(BTreeMap<EipName, String>);
@@ -27,15 +30,21 @@ impl RouteRestrictions {
     pub(crate) fn condition(&self, service: &Service, verdict: &Verdict, unannounced: &[IpAddr]) -> Option<Condition> {
         let is_vip = |address: &IpAddr| verdict.vips.iter().any(|vip| vip.address == *address);
         let unserved = service.addresses().filter(|address| !is_vip(address) && !verdict.released.contains(address));
-        let unserved = unserved.map(|address| (address, None, service.marks(address)));
+        let unserved = unserved.map(|address| {
+            let mut marks = service.marks(address);
+            marks.is_unserved |= !verdict.vips.is_empty();
+            (address, None, marks)
+        });
         let vips = verdict.vips.iter().map(|vip| {
-            let marks = Marks { is_hidden: vip.is_hidden, is_unannounced: unannounced.contains(&vip.address) };
+            let is_unannounced = unannounced.contains(&vip.address);
+            let marks = Marks { is_hidden: vip.is_hidden, is_unannounced, is_unserved: false };
             (vip.address, vip.eip.as_ref(), marks)
         });
 
         let mut entries = Vec::new();
-        for (address, eip, marks) in vips.chain(unserved).take(MAX_ADDRESSES) {
+        for (position, (address, eip, marks)) in vips.chain(unserved).take(MAX_ENTRIES).enumerate() {
             let restrictions = match eip.and_then(|eip| self.0.get(eip)) {
+                _ if position >= MAX_RESTRICTED => "",
                 Some(of_eip) => of_eip,
                 None => service.recorded_restrictions(address),
             };

@@ -129,6 +129,14 @@ pub(crate) fn patch_service(
 /// An Event for each address that the Service gets or releases. Other Events follow the change of a condition.
 fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> Vec<Event> {
     let mut events = address_events(service, verdict);
+    // While the record has the address, the Service waits for it, and its condition says why.
+    for address in verdict.over_quota.iter().filter(|address| wanted.record.all().all(|kept| kept != **address)) {
+        let message = format!(
+            "did not restore address {address}, because the namespace has used up spec.quota of its Eip; raise the \
+             quota, and restore the Service again"
+        );
+        events.push(event(service, EventType::Warning, Reason::QuotaExceeded, message));
+    }
 
     if let Some(assigned) = changed_condition(service, wanted, ADDRESS_ASSIGNED) {
         if !verdict.unmet.is_empty() {

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use ironlb_ipam::{Overlay, Plan, plan};
 use ironlb_model::{
-    Eip, ObjectRef, ResourceVersion, Service, ServiceId, ServicePatch, Snapshot, Timestamp, WallTime, WriteOutcome,
+    Eip, Event, EventType, ObjectRef, ResourceVersion, Service, ServiceId, ServicePatch, Snapshot, Timestamp, WallTime,
+    WriteOutcome,
 };
 pub(crate) use ironlb_testkit::*;
 
@@ -62,6 +63,14 @@ pub(crate) fn service_patches(step: &Step) -> BTreeMap<String, ServicePatch> {
         _ => None,
     };
     step.actions.iter().filter_map(|planned| patch(&planned.action)).collect()
+}
+
+/// The Events of the type `Warning` in these steps.
+pub(crate) fn warnings(steps: &[Step]) -> impl Iterator<Item = &Event> {
+    steps.iter().flat_map(|step| &step.actions).filter_map(|planned| match &planned.action {
+        Action::Emit(event) if event.kind == EventType::Warning => Some(event),
+        _ => None,
+    })
 }
 
 /// The snapshot after every write of a step has succeeded and the watch has shown it. The memory gets the outcomes.

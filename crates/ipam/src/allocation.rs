@@ -247,6 +247,15 @@ impl<'a> Allocation<'a> {
         (as_request.is_ok() || need.requested == Some(address)).then_some(as_request)
     }
 
+    /// The remembered address, if only the quota keeps the Service from getting it back. Call it after the last pass.
+    pub(crate) fn lost_to_quota(&self, service: &Service, need: &Need) -> Option<IpAddr> {
+        let address = need.remembered?;
+        let has_moved_on_request = need.requested.is_some_and(|requested| self.taken.is_held_by(requested, service));
+        let eip = self.precedence.for_remembered(service, address, &self.taken)?;
+        let refusal = self.check_address(service, address, eip, &need.replaces).err()?;
+        (refusal.reason() == Reason::QuotaExceeded && !has_moved_on_request).then_some(address)
+    }
+
     /// The address that another controller has cleared from the status. It comes before all requests, because they may
     /// have waited for it.
     ///

@@ -419,6 +419,12 @@ impl Draft<'_> {
     /// The addresses of this family in the record. Those of another load balancer apply only after its removal.
     fn recorded_addresses(&self, family: IpFamily, view: &View<'_>) -> ShortVec<IpAddr> {
         let record = &self.service.record;
+        // The record is then older than the status, for example because it comes from an old manifest.
+        let mut shown = self.service.addresses().filter(|address| IpFamily::of(*address) == family);
+        if shown.any(|address| record.former(family).all(|former| former != address)) {
+            return ShortVec::new();
+        }
+
         let is_other_gone = view.snapshot.also_served_by(self.service).is_none();
         let applies = |address: &IpAddr| is_other_gone || record.allocated().any(|own| own == *address);
         record.former(family).filter(|address| applies(address) && !self.verdict.released.contains(address)).collect()
@@ -446,7 +452,10 @@ pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &
         return false;
     }
 
-    let Some(index) = pools.eip_of(address, &service.id) else { return false };
+    let Some(index) = pools.eip_of(address, &service.id) else {
+        // The speakers still announce it, if an old manifest has replaced the record after the Eip was deleted.
+        return service.shows_address_without_eip() && service.vips(&snapshot.settings).any(|vip| vip == address);
+    };
     let eip = pools.eip(index);
     // The status of an Eip also lists allocated addresses that the spec no longer has.
     eip.pool.contains(address) || !eip.spans(address)

@@ -161,6 +161,7 @@ impl<'a> Drafts<'a> {
             }
 
             if is_last_pass {
+                verdict.over_quota.extend(needs.iter().filter_map(|need| allocation.lost_to_quota(service, need)));
                 complete_verdict(verdict, service, needs.drain(..));
                 // The status of a contended Service is not written yet, so its new addresses are only reserved.
                 if allocation.overlay.contended.contains_key(&service.id) {

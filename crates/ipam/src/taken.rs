@@ -179,6 +179,10 @@ impl<'a> Taken<'a> {
         !self.holders.contains_key(&address)
     }
 
+    pub(crate) fn is_held_by(&self, address: IpAddr, service: &Service) -> bool {
+        self.holders.get(&address).is_some_and(|holders| holders.iter().any(|holder| holder.id == service.id))
+    }
+
     pub(crate) fn is_blocked(&self, address: IpAddr) -> bool {
         self.blocked.contains(&address)
     }

@@ -71,6 +71,8 @@ pub struct Verdict {
     pub outdated: Vec<IpAddr>,
     /// The addresses that the status has lost, of a family with several. The Service gets them back, now or later.
     pub missing: Vec<IpAddr>,
+    /// The addresses that the status has lost, and that the Service does not get back because of a quota.
+    pub over_quota: Vec<IpAddr>,
     /// Why the Service does not get what it requests, the most important reason first.
     pub unmet: Vec<RefusalCause>,
     /// Notes on a Service that has what it requests. Their order decides [`Verdict::reason`], which speakers and later
@@ -98,6 +100,7 @@ impl Verdict {
             left_to_other_hosts: Vec::new(),
             outdated: Vec::new(),
             missing: Vec::new(),
+            over_quota: Vec::new(),
             unmet: Vec::new(),
             notes: Vec::new(),
             advice: None,

@@ -276,8 +276,14 @@ impl Service {
         // Without a record, a user or a GitOps tool may have changed the annotation. An announced address stays
         // announced until the controller has corrected the annotation.
         let has_record = self.addresses().any(|address| self.was_allocated(address));
-        self.addresses()
-            .filter(move |vip| is_served && if has_record { self.was_allocated(*vip) } else { self.was_served() })
+        self.addresses().filter(move |vip| {
+            is_served
+                && if has_record {
+                    self.was_allocated(*vip)
+                } else {
+                    self.was_served() && !self.marks(*vip).is_unserved
+                }
+        })
     }
 
     /// True if it is certain that kube-proxy admits every client of this family.
@@ -339,7 +345,7 @@ impl Service {
     pub fn was_allocated(&self, address: IpAddr) -> bool {
         match self.record.addresses.as_slice() {
             // `kubectl replace` removes the annotation, but not the conditions.
-            [] => self.has_openelb_finalizer || self.was_served(),
+            [] => (self.has_openelb_finalizer || self.was_served()) && !self.marks(address).is_unserved,
             given => given.iter().any(|allocated| allocated.ip == address),
         }
     }

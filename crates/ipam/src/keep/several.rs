@@ -12,13 +12,14 @@ use crate::cause::RefusalCause;
 use crate::requested::wanted_families;
 use crate::verdict::is_sibling;
 
-/// The addresses of the status that ironlb serves. Above the limit, recorded ones come first, because they are live.
+/// The addresses of the status that ironlb serves. Above the limit, those that it has served come first, because they are live.
 pub(super) fn served_addresses(service: &Service, view: &View<'_>) -> ShortVec<IpAddr> {
     let mut held: ShortVec<IpAddr> =
         service.addresses().filter(|address| is_held(service, *address, view.snapshot, view.pools)).collect();
     if held.len() > Record::MAX_ADDRESSES {
-        let is_recorded = |address| service.record.allocated().any(|recorded| recorded == address);
-        held.sort_by_key(|address| (!is_recorded(*address), view.pools.eip_of(*address, &service.id).is_none()));
+        held.sort_by_key(|address| {
+            (!service.was_allocated(*address), view.pools.eip_of(*address, &service.id).is_none())
+        });
         held.truncate(Record::MAX_ADDRESSES);
     }
     held
@@ -50,7 +51,7 @@ impl Draft<'_> {
     pub(super) fn adjust_needs_to_several(&mut self, view: &View<'_>) {
         for family in wanted_families(self.service) {
             let remembered = self.recorded_addresses(*family, view);
-            if remembered.len() > 1 && !self.has_address_of_other(*family, view) {
+            if remembered.len() > 1 {
                 self.restore_each(*family, &remembered);
             }
         }
@@ -62,13 +63,6 @@ impl Draft<'_> {
                 need.outcome.get_or_insert(Err(RefusalCause::NoRoomForFamily { family: need.family }));
             }
         }
-    }
-
-    /// True if the status has an address that ironlb leaves to another load balancer. It counts toward no quota, so a
-    /// tenant could collect such addresses by editing the record again and again.
-    fn has_address_of_other(&self, family: IpFamily, view: &View<'_>) -> bool {
-        let mut of_family = self.service.addresses().filter(|address| IpFamily::of(*address) == family);
-        of_family.any(|address| !self.verdict.holds(address)) && view.snapshot.also_served_by(self.service).is_some()
     }
 
     fn restore_each(&mut self, family: IpFamily, remembered: &[IpAddr]) {

@@ -21,6 +21,7 @@ const MAX_LIST: usize = 1024;
 
 const HIDDEN: &str = "hidden=true";
 const UNANNOUNCED: &str = "unannounced=true";
+const UNSERVED: &str = "unserved=true";
 
 /// What the controller has recorded about one address of a Service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -34,6 +35,9 @@ pub struct Marks {
     /// - `announce` treats the address as new, so that speakers probe it first (`Vip::is_new`).
     /// - `diagnose` ends the mark when a node announces the address (`without_announced`).
     pub is_unannounced: bool,
+    /// True if ironlb serves other addresses of the Service, but not this one. The record shows that too, until
+    /// `kubectl replace` removes it.
+    pub is_unserved: bool,
 }
 
 impl Marks {
@@ -41,8 +45,12 @@ impl Marks {
     /// is nothing to record.
     #[must_use]
     pub fn entry(self, address: IpAddr, restrictions: &str) -> Option<String> {
-        let all =
-            [(self.is_hidden, HIDDEN), (self.is_unannounced, UNANNOUNCED), (!restrictions.is_empty(), restrictions)];
+        let all = [
+            (self.is_hidden, HIDDEN),
+            (self.is_unannounced, UNANNOUNCED),
+            (self.is_unserved, UNSERVED),
+            (!restrictions.is_empty(), restrictions),
+        ];
         let fields: Vec<&str> = all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, field)| field).collect();
         (!fields.is_empty()).then(|| format!("{address} {}", fields.join(" ")))
     }
@@ -51,7 +59,8 @@ impl Marks {
     fn split(mut fields: &str) -> (Self, &str) {
         let is_hidden = take_field(&mut fields, HIDDEN);
         let is_unannounced = take_field(&mut fields, UNANNOUNCED);
-        (Self { is_hidden, is_unannounced }, fields)
+        let is_unserved = take_field(&mut fields, UNSERVED);
+        (Self { is_hidden, is_unannounced, is_unserved }, fields)
     }
 }
 

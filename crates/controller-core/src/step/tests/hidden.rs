@@ -7,12 +7,12 @@ use ironlb_diagnose::overview;
 use ironlb_ipam::Overlay;
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    Advertisement, AnnouncedServices, Condition, ConditionStatus, Eip, EventType, FamilyPolicy, OptIn, Reason, Record,
-    Selector, Service, Snapshot,
+    Advertisement, AnnouncedServices, Condition, ConditionStatus, Eip, FamilyPolicy, OptIn, Reason, Record, Selector,
+    Service, Snapshot,
 };
 
+use crate::step;
 use crate::testing::*;
-use crate::{Action, step};
 
 const RANGE: &str = "10.0.0.1-10.0.0.9";
 const FIRST: &str = "10.0.0.1";
@@ -94,9 +94,7 @@ fn hidden_address_causes_no_warning_and_no_alert() {
 
     let steps = settle(&mut site, &mut memory(), seconds(1));
 
-    for planned in steps.iter().flat_map(|step| &step.actions) {
-        assert!(!matches!(&planned.action, Action::Emit(event) if event.kind == EventType::Warning), "{planned:?}");
-    }
+    assert_eq!(warnings(&steps).next(), None);
     let all = overview(&site, &planned(&site), &Overlay::default(), &[]);
     assert_eq!(all.unannounced_addresses().count(), 0);
 }

@@ -39,6 +39,8 @@ struct Cluster {
     web: Service,
     memory: Memory,
     now: u64,
+    /// The messages of the warnings so far.
+    warnings: Vec<String>,
 }
 
 impl Cluster {
@@ -52,6 +54,7 @@ impl Cluster {
             web: service("n/web").holds(addresses).with(|s| s.record = Record::default()),
             memory: memory(),
             now: 0,
+            warnings: Vec::new(),
         }
     }
 
@@ -84,7 +87,8 @@ impl Cluster {
     fn reconcile(&mut self) {
         for _ in 0..2 {
             let mut now = self.snapshot();
-            settle(&mut now, &mut self.memory, seconds(self.now));
+            let steps = settle(&mut now, &mut self.memory, seconds(self.now));
+            self.warnings.extend(warnings(&steps).map(|event| event.message.clone()));
             for one in self.others.iter_mut().chain([&mut self.web]) {
                 *one = Service::clone(&now.services[&one.id]);
             }
@@ -300,7 +304,7 @@ fn forged_record_gets_eight_addresses_at_most_and_keeps_the_quota() {
     for (quota, expected) in [(3, 3), (20, 8)] {
         let mut cluster = Cluster::serving(&[FREE]);
         cluster.eips = vec![eip_a().quota(quota)];
-        cluster.web.record = record(&NINE);
+        cluster.web.record = record(&[&[FREE], &NINE[..]].concat());
 
         cluster.reconcile();
 
@@ -336,13 +340,82 @@ fn only_address_of_the_other_family_is_reported_if_no_eip_has_it() {
 }
 
 #[test]
-fn outdated_record_with_one_address_adds_none() {
-    let mut cluster = Cluster::serving(&[A]);
-    cluster.web.record = record(&[B]);
+fn old_record_adds_no_address_to_a_service_that_has_moved() {
+    for old in [&[B][..], &[A, B]] {
+        for has_eip in [true, false] {
+            let mut cluster = Cluster::serving(&[FREE]);
+            cluster.eips = if has_eip { vec![eip_a(), eip_b()] } else { vec![eip_b()] };
+            cluster.reconcile();
 
-    cluster.reconcile();
+            cluster.web.record = record(old);
+            cluster.reconcile();
 
-    assert_eq!(cluster.announced(), ips(&[A]));
+            assert_eq!(Vec::from_iter(cluster.web.addresses()), ips(&[FREE]), "{old:?}, {has_eip}");
+            assert_eq!(cluster.announced(), ips(&[FREE]), "{old:?}, {has_eip}");
+        }
+    }
+}
+
+/// `kubectl replace` and the command in `docs/services.md` remove the record, and an old manifest has another one.
+#[test]
+fn loss_of_the_record_changes_no_announcement_beside_an_unserved_address() {
+    struct Row {
+        name: &'static str,
+        status: Vec<&'static str>,
+        later_eips: Vec<Eip>,
+        served: &'static [&'static str],
+    }
+    let rows = [
+        Row { name: "in no Eip", status: vec![OUTSIDE, A], later_eips: vec![eip_a()], served: &[A] },
+        Row { name: "the Eip is deleted", status: vec![OUTSIDE, A], later_eips: vec![], served: &[A] },
+        Row { name: "over the limit", status: NINE.into(), later_eips: vec![eip_a()], served: &NINE[..8] },
+        Row {
+            name: "over the limit, and first in the status",
+            status: [&[OUTSIDE], &NINE[..8]].concat(),
+            later_eips: vec![eip_a(), eip("c", OUTSIDE)],
+            served: &NINE[..8],
+        },
+    ];
+
+    for Row { name, status, later_eips, served } in rows {
+        let mut cluster = Cluster::serving(&status);
+        cluster.eips = later_eips;
+        cluster.reconcile();
+
+        cluster.web.record = Record::default();
+        assert_eq!(cluster.announced(), ips(served), "{name}, before the controller runs");
+        cluster.reconcile();
+        assert_eq!(cluster.announced(), ips(served), "{name}");
+
+        cluster.web.record = record(&[B]);
+        assert_eq!(cluster.announced(), ips(served), "{name}, with an old record");
+    }
+}
+
+#[test]
+fn restore_names_an_address_that_the_quota_drops_in_one_event() {
+    for (quota, dropped) in [(1, 1), (2, 0)] {
+        let mut cluster = Cluster::serving(&[A, FREE]);
+        cluster.eips = vec![eip_a().quota(quota)];
+
+        cluster.restore();
+
+        let events = cluster.warnings.iter().filter(|message| message.contains("did not restore address 10.0.0.20"));
+        assert_eq!(events.count(), dropped, "{:?}", cluster.warnings);
+    }
+}
+
+#[test]
+fn restore_names_no_address_that_it_still_waits_for_or_that_a_request_replaces() {
+    for (quota, request) in [(0, ""), (1, FREE)] {
+        let mut cluster = Cluster::serving(&[A, NINE[0]]);
+        cluster.eips = vec![eip_a().quota(quota)];
+        cluster.annotations[ADDRESSES] = request.into();
+
+        cluster.restore();
+
+        assert!(!cluster.warnings.concat().contains("did not restore"), "{:?}", cluster.warnings);
+    }
 }
 
 /// The command in `docs/services.md` does this.
