@@ -206,6 +206,7 @@ impl Memory {
             tries: self.tries.observe(snapshot, now),
             waited: self.restores.observe(snapshot, now),
             former: self.deleted.observe(snapshot, now),
+            deleted: self.deleted.addresses(),
             floating: self.floating.observe(snapshot, now),
             settled: self.corrections.settled(now),
             written: self.in_flight.services().map(|(id, write)| (id.clone(), write.addresses.clone())).collect(),

@@ -15,7 +15,7 @@ use crate::precedence::Precedence;
 use crate::quota::Quotas;
 use crate::reserved::Reserved;
 use crate::sharing;
-use crate::taken::{FreeCursor, PoolPart, Taken, is_buggy};
+use crate::taken::{Avoid, FreeCursor, PoolPart, Taken, is_buggy};
 use crate::verdict::Vip;
 
 /// `EipFull` names at most this many nodes for each Eip. Chosen, as in other messages.
@@ -394,8 +394,8 @@ impl<'a> Allocation<'a> {
             return Ok(address);
         }
         // The pause begins with this plan, or only failed addresses are free. In both cases the Eip is not full.
-        if need.in_conflict.is_some() || self.cursor.lowest_free(part, pool, family, avoid_buggy, &self.taken).is_some()
-        {
+        let avoid = Avoid { buggy: avoid_buggy, deleted: false };
+        if need.in_conflict.is_some() || self.cursor.lowest_free(part, pool, family, avoid, &self.taken).is_some() {
             return Err(paused());
         }
 
@@ -419,13 +419,20 @@ impl<'a> Allocation<'a> {
         if !has_failed && let Some(former) = self.former_address(service, need, pool, avoid_buggy) {
             return Some(former);
         }
-        // The cursor also shows at once that a pool is full.
-        let lowest = self.cursor.lowest_free(part, pool, need.family, avoid_buggy, &self.taken)?;
-        if has_failed {
-            self.taken.free_far_from(&need.tries.failed, pool, need.family, avoid_buggy)
-        } else {
-            Some(lowest)
-        }
+
+        // Clients of a deleted Service may still use its address. A reservation is the administrator's own choice.
+        let spares_deleted = matches!(part, PoolPart::Open(_)) && !self.overlay.deleted.is_empty();
+        let rounds: &[bool] = if spares_deleted { &[true, false] } else { &[false] };
+        rounds.iter().find_map(|&deleted| {
+            let avoid = Avoid { buggy: avoid_buggy, deleted };
+            // The cursor also shows at once that a pool is full.
+            let lowest = self.cursor.lowest_free(part, pool, need.family, avoid, &self.taken)?;
+            if has_failed {
+                self.taken.free_far_from(&need.tries.failed, pool, need.family, avoid)
+            } else {
+                Some(lowest)
+            }
+        })
     }
 
     /// The address of the deleted Service with this name, if it is one of the free addresses of `pool`.

@@ -1,14 +1,15 @@
-//! The addresses of deleted Services, so that a redeployment does not swap them.
+//! The addresses of deleted Services, so that a redeployment does not swap them, and an old DNS record does not lead to
+//! another Service.
 //!
-//! Such an address is free for all. It only replaces "the lowest free address" for a new Service with the same name.
-//! A new leader knows none of them.
+//! Such an address is free for all. But a new Service with the same name prefers it, and the others take it late. A new
+//! leader knows none of them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Service, ServiceId, Snapshot, Timestamp};
+use ironlb_model::{IpFamily, Record, Service, ServiceId, Snapshot, Timestamp};
 
 /// Chosen: a pipeline uninstalls and installs a release in this time.
 const KEPT_FOR: Duration = Duration::from_mins(10);
@@ -44,6 +45,12 @@ impl DeletedServices {
         former
     }
 
+    /// Returns [`Overlay::deleted`](crate::Overlay::deleted), as of the last call of [`Self::observe`].
+    #[must_use]
+    pub fn addresses(&self) -> BTreeSet<IpAddr> {
+        self.addresses.iter().map(|(.., address)| *address).collect()
+    }
+
     fn record_deletions(&mut self, snapshot: &Snapshot, now: Timestamp) {
         let mut current = snapshot.services.values().peekable();
         for old in std::mem::replace(&mut self.seen, snapshot.services.values().cloned().collect()) {
@@ -54,7 +61,7 @@ impl DeletedServices {
             }
             let remains = current.peek().is_some_and(|new| new.id == old.id && new.uid == old.uid && !new.deleting);
             if !remains {
-                let addresses = old.addresses().take(IpFamily::ALL.len());
+                let addresses = old.addresses().take(Record::MAX_ADDRESSES);
                 self.addresses.extend(addresses.map(|address| (now, old.id.clone(), address)));
             }
         }
@@ -67,14 +74,14 @@ mod tests {
 
     use super::*;
     use crate::testing::*;
-    use crate::{AddressConflict, Overlay, plan};
+    use crate::{AddressConflict, Overlay, Tries, plan};
 
     /// The overlay when `after` follows at this time on the deletion of `n/web`, which had 10.0.0.3.
     fn overlay(after: &Snapshot, at: u64) -> Overlay {
         let mut deleted = DeletedServices::default();
         deleted.observe(&snapshot(&[], &[service("n/web").holds(&["10.0.0.3"])]), seconds(0));
         deleted.observe(&snapshot(&[], &[]), seconds(0));
-        Overlay { former: deleted.observe(after, seconds(at)), ..Overlay::default() }
+        Overlay { former: deleted.observe(after, seconds(at)), deleted: deleted.addresses(), ..Overlay::default() }
     }
 
     fn pool(addresses: &str) -> Eip {
@@ -135,7 +142,7 @@ mod tests {
                 eips: vec![pool("10.0.0.3-10.0.0.4")],
                 services: vec![service("n/a"), web()],
                 at: 1,
-                want: "10.0.0.4",
+                want: "10.0.0.3",
             },
             Row {
                 name: "another Eip is first",
@@ -152,6 +159,39 @@ mod tests {
         let after = snapshot(&wide(), &[web()]);
         let conflicts = [(ip("10.0.0.3"), AddressConflict { mac: mac(1), node: "n1".into() })].into();
         assert_eq!(vips(&plan(&after, &Overlay { conflicts, ..overlay(&after, 1) }), "n/web"), [ip("10.0.0.1")]);
+    }
+
+    #[test]
+    fn search_takes_the_address_after_untried_ones_and_before_failed_ones() {
+        struct Row {
+            name: &'static str,
+            eips: Vec<Eip>,
+            service: Service,
+            failed: &'static [&'static str],
+            at: u64,
+            want: &'static str,
+        }
+        let row = |name, eips, want| Row { name, eips, service: service("m/new"), failed: &[], at: 599, want };
+        let wide = || pool("10.0.0.3-10.0.0.9");
+        let rows = [
+            row("another one is free", vec![wide()], "10.0.0.4"),
+            row("only another Eip has room", vec![pool("10.0.0.3"), eip("b", "10.0.1.1").default_eip()], "10.0.0.3"),
+            row("reserved", vec![wide().reserve("10.0.0.3-10.0.0.4", for_service("m/new"))], "10.0.0.3"),
+            Row { at: 600, ..row("ten minutes later", vec![wide()], "10.0.0.3") },
+            Row { service: service("m/new").requested(&["10.0.0.3"]), ..row("requested", vec![wide()], "10.0.0.3") },
+            Row { failed: &["10.0.0.4"], ..row("one is untried", vec![pool("10.0.0.3-10.0.0.5")], "10.0.0.5") },
+            Row { failed: &["10.0.0.2"], ..row("the other has failed", vec![pool("10.0.0.2-10.0.0.3")], "10.0.0.3") },
+        ];
+
+        for Row { name, eips, service, failed, at, want } in rows {
+            let tries =
+                [((service.id.clone(), IpFamily::V4), Tries { failed: ips(failed), ..Tries::default() })].into();
+            let after = snapshot(&eips, &[service]);
+
+            let plan = plan(&after, &Overlay { tries, ..overlay(&after, at) });
+
+            assert_eq!(vips(&plan, "m/new"), [ip(want)], "{name}");
+        }
     }
 
     #[test]

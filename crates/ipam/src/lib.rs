@@ -19,7 +19,8 @@
 //! 5. Then the entries of `spec.externalIPs` that count as requests, and then reserved addresses.
 //! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound
 //!    to it, default, of the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority
-//!    decides, then the name. A recreated Service prefers its former address to the lowest one ([`DeletedServices`]).
+//!    decides, then the name. A recreated Service prefers its former address, and others take it late
+//!    ([`DeletedServices`]).
 //!    The search skips an address that has just left a node ([`FloatingAddresses`]).
 //! 7. A Service that does not get what it requests has a [`RefusalCause`], which says what to do.
 //! 8. Last, the addresses that no node may announce are marked ([`Vip::is_hidden`]). That changes no allocation.

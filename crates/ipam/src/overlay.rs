@@ -37,6 +37,8 @@ pub struct Overlay {
     pub settled: BTreeSet<IpAddr>,
     /// For Services without an address, the addresses of a recently deleted Service with the same name.
     pub former: BTreeMap<(ServiceId, IpFamily), IpAddr>,
+    /// The addresses of all recently deleted Services. The search for a free address takes them late.
+    pub deleted: BTreeSet<IpAddr>,
     /// Addresses that have just left the interface of a node, and may be on their way to another node.
     pub floating: BTreeSet<IpAddr>,
 }

@@ -38,6 +38,8 @@ pub(crate) struct Taken<'a> {
     conflicts: BTreeSet<IpAddr>,
     /// Addresses that only the search for a free address skips. See [`Overlay::floating`].
     floating: BTreeSet<IpAddr>,
+    /// See [`Overlay::deleted`].
+    deleted: BTreeSet<IpAddr>,
 }
 
 /// The holders of an address: nearly always one Service.
@@ -64,6 +66,7 @@ impl<'a> Taken<'a> {
         taken.conflicts = enforced_conflicts(overlay, pools);
         taken.blocked = taken.conflicts.clone();
         taken.floating = skipped_floating(overlay, pools, reserved);
+        taken.deleted = overlay.deleted.clone();
 
         for (id, addresses) in &overlay.written {
             // A deleted Service holds no address.
@@ -106,6 +109,7 @@ impl<'a> Taken<'a> {
             blocked: BTreeSet::new(),
             conflicts: BTreeSet::new(),
             floating: BTreeSet::new(),
+            deleted: BTreeSet::new(),
         }
     }
 
@@ -218,7 +222,7 @@ impl<'a> Taken<'a> {
         failed: &[IpAddr],
         pool: &Pool,
         family: IpFamily,
-        avoid_buggy: bool,
+        avoid: Avoid,
     ) -> Option<IpAddr> {
         let failed: Vec<_> =
             failed.iter().copied().filter(|one| pool.contains(*one)).map(AddressRange::single).collect();
@@ -227,8 +231,8 @@ impl<'a> Taken<'a> {
         untried.sort_by_key(|range| Reverse(range.size()));
 
         untried.iter().find_map(|range| {
-            lowest_free_between(range.middle(), range.last(), self, avoid_buggy)
-                .or_else(|| lowest_free_between(range.first(), range.middle(), self, avoid_buggy))
+            lowest_free_between(range.middle(), range.last(), self, avoid)
+                .or_else(|| lowest_free_between(range.first(), range.middle(), self, avoid))
         })
     }
 
@@ -315,14 +319,23 @@ pub(crate) enum PoolPart {
     Reserved(usize),
 }
 
+/// The free addresses that a search does not take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Avoid {
+    /// See [`is_buggy`].
+    pub(crate) buggy: bool,
+    /// Those of deleted Services.
+    pub(crate) deleted: bool,
+}
+
 /// Where the search for a free address continues, for each part and family.
 ///
 /// While a plan is made, no address becomes free. So the search never goes back, and a plan that allocates a whole pool
-/// reads the pool once.
+/// reads the pool at most twice: without the addresses of deleted Services, and then with them.
 #[derive(Debug, Default)]
 pub(crate) struct FreeCursor {
     /// The next address to look at. `None` at the end.
-    next: BTreeMap<(PoolPart, IpFamily), Option<IpAddr>>,
+    next: BTreeMap<(PoolPart, IpFamily, Avoid), Option<IpAddr>>,
     /// The number of used and of all addresses, for each [`PoolPart`] that has no free address.
     used: BTreeMap<(PoolPart, IpFamily), (PoolSize, PoolSize)>,
 }
@@ -334,14 +347,14 @@ impl FreeCursor {
         part: PoolPart,
         pool: &Pool,
         family: IpFamily,
-        avoid_buggy: bool,
+        avoid: Avoid,
         taken: &Taken<'_>,
     ) -> Option<IpAddr> {
         let next = self
             .next
-            .entry((part, family))
+            .entry((part, family, avoid))
             .or_insert_with(|| pool.ranges().iter().find(|r| r.family() == family).map(|r| r.first()));
-        *next = free_from(pool, family, *next, taken, avoid_buggy);
+        *next = free_from(pool, family, *next, taken, avoid);
         *next
     }
 
@@ -359,22 +372,19 @@ impl FreeCursor {
 }
 
 /// The lowest free address of `family` at `from` or above.
-fn free_from(
-    pool: &Pool,
-    family: IpFamily,
-    from: Option<IpAddr>,
-    taken: &Taken<'_>,
-    avoid_buggy: bool,
-) -> Option<IpAddr> {
+fn free_from(pool: &Pool, family: IpFamily, from: Option<IpAddr>, taken: &Taken<'_>, avoid: Avoid) -> Option<IpAddr> {
     let from = from?;
     let below = pool.ranges().partition_point(|range| range.last() < from);
     let mut ranges = pool.ranges().iter().skip(below).filter(|range| range.family() == family);
-    ranges.find_map(|range| lowest_free_between(range.first().max(from), range.last(), taken, avoid_buggy))
+    ranges.find_map(|range| lowest_free_between(range.first().max(from), range.last(), taken, avoid))
 }
 
 /// Searches the gap before each held address, and then the rest up to and including `last`.
-fn lowest_free_between(first: IpAddr, last: IpAddr, taken: &Taken<'_>, avoid_buggy: bool) -> Option<IpAddr> {
-    let is_allocatable = |address: &IpAddr| !((avoid_buggy && is_buggy(*address)) || taken.is_skipped(*address));
+fn lowest_free_between(first: IpAddr, last: IpAddr, taken: &Taken<'_>, avoid: Avoid) -> Option<IpAddr> {
+    let is_allocatable = |address: &IpAddr| {
+        let is_avoided = (avoid.buggy && is_buggy(*address)) || (avoid.deleted && taken.deleted.contains(address));
+        !is_avoided && !taken.is_skipped(*address)
+    };
 
     let mut gap_start = first;
     for (&held, _) in taken.holders.range(first..=last) {

@@ -122,7 +122,7 @@ fn waiting_service_gets_the_address_five_minutes_after_it_has_left_the_node() {
 #[test]
 fn vip_that_was_bound_on_a_node_is_free_at_once() {
     let holder = service("n/old").holds(&[FLOATING]).with(|s| s.record = record(&[FLOATING]));
-    let mut cluster = TestCluster::new(pool(), &[holder]);
+    let mut cluster = TestCluster::new(eip("a", FLOATING).default_eip(), &[holder]);
     cluster.delete_services(1000);
     cluster.remove_from_node(1002);
 

@@ -72,5 +72,6 @@ async fn quota(ns: &TestNamespace<'_>) -> Result<()> {
     )
     .await?;
     ns.kubectl(&["delete", "service", "quota-2", "quota-requested"]).await?;
-    row::check(ns, &[third.gets("10.208.1.1")]).await
+    // The address of the deleted Service is given out last.
+    row::check(ns, &[third.gets("10.208.1.3")]).await
 }
