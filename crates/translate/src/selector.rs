@@ -12,19 +12,39 @@ pub(crate) fn read(given: &LabelSelector) -> Result<Selector, String> {
     Ok(Selector { labels: given.match_labels.clone().unwrap_or_default(), expressions })
 }
 
-/// Fails for a key or a value with a character that no label has, such as a space or a comma. The CRD accepts these.
+/// Fails for a key or a value that no label can have, such as an empty key or a value with a slash. The CRD accepts these.
+///
+/// The rules are those of "Syntax and character set" in the Kubernetes documentation of labels.
 pub(crate) fn check_syntax(given: &LabelSelector) -> Result<(), String> {
-    let mut texts: Vec<&String> = given.match_labels.iter().flatten().flat_map(|(key, value)| [key, value]).collect();
-    for expression in given.match_expressions.iter().flatten() {
-        texts.push(&expression.key);
-        texts.extend(expression.values.iter().flatten());
-    }
+    let labels = || given.match_labels.iter().flatten();
+    let expressions = || given.match_expressions.iter().flatten();
 
-    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
-    match texts.into_iter().find(|text| !text.chars().all(is_allowed)) {
-        Some(text) => Err(format!("{} is not a valid key or value of a label", quoted(text))),
+    let mut keys = labels().map(|(key, _)| key).chain(expressions().map(|one| &one.key));
+    if let Some(key) = keys.find(|key| !is_label_key(key)) {
+        return Err(format!("{} is not a valid key of a label", quoted(key)));
+    }
+    let mut values = labels().map(|(_, value)| value).chain(expressions().flat_map(|one| one.values.iter().flatten()));
+    match values.find(|value| !value.is_empty() && !is_label_name(value)) {
+        Some(value) => Err(format!("{} is not a valid value of a label", quoted(value))),
         None => Ok(()),
     }
+}
+
+fn is_label_key(key: &str) -> bool {
+    let Some((prefix, name)) = key.split_once('/') else { return is_label_name(key) };
+    let is_subdomain = prefix.split('.').all(|part| is_word(part, "-")) && prefix == prefix.to_ascii_lowercase();
+    is_subdomain && prefix.len() <= 253 && is_label_name(name)
+}
+
+fn is_label_name(name: &str) -> bool {
+    name.len() <= 63 && is_word(name, "-_.")
+}
+
+/// True if the text has letters and digits, and the `separators` only between them.
+fn is_word(text: &str, separators: &str) -> bool {
+    let is_alphanumeric = |character: char| character.is_ascii_alphanumeric();
+    let is_allowed = |character: char| is_alphanumeric(character) || separators.contains(character);
+    text.starts_with(is_alphanumeric) && text.ends_with(is_alphanumeric) && text.chars().all(is_allowed)
 }
 
 fn requirement(given: &LabelSelectorRequirement) -> Result<Requirement, String> {

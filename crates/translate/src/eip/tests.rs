@@ -185,7 +185,7 @@ fn announced_services_are_read() {
     for (selectors, has_bgp, wanted, issue) in [
         (json!([]), true, AnnouncedServices::All, None),
         (json!([public]), true, matching.clone(), None),
-        (json!([{"matchLabels": {"is": "a, b"}}]), true, AnnouncedServices::Unreadable, Some("not a valid key or")),
+        (json!([{"matchLabels": {"is": "a, b"}}]), true, AnnouncedServices::Unreadable, Some("not a valid value")),
         (json!([public, invalid]), true, AnnouncedServices::Unreadable, Some("[1]: operator In")),
         (json!([public]), false, matching, Some(": this setting has no effect")),
     ] {
@@ -196,6 +196,23 @@ fn announced_services_are_read() {
         assert_eq!(read.announced_services, wanted, "{spec}");
         assert_eq!(issues.len(), issue.iter().len(), "{spec}: {issues:?}");
         assert!(issues.iter().zip(issue).all(|(found, part)| found.contains(part)), "{spec}: {issues:?}");
+    }
+}
+
+#[test]
+fn announced_services_need_keys_and_values_that_kubernetes_accepts() {
+    let (longest, too_long, long_prefix) = ("a".repeat(63), "a".repeat(64), format!("{}/a", "a".repeat(254)));
+    let valid = [("a", ""), ("example.com/A_b.c-9", "A_b.c-9"), (&longest, &longest)];
+    let invalid_keys = ["", "-a", "a/", "/a", "a/b/c", "A.com/a", "a_b/c", "a..b/c", &too_long, &long_prefix];
+    let invalid = invalid_keys.map(|key| (key, "a")).into_iter().chain(["team/a", "a.", &too_long].map(|v| ("a", v)));
+
+    for (key, value) in valid.into_iter().chain(invalid) {
+        let expression = json!({"key": key, "operator": "In", "values": [value]});
+        for selector in [json!({"matchLabels": {key: value}}), json!({"matchExpressions": [expression]})] {
+            let (_, issues) = read(json!({"address": "192.0.2.1", "announcedServiceSelectors": [selector]}));
+
+            assert_eq!(issues.is_empty(), valid.contains(&(key, value)), "{selector}: {issues:?}");
+        }
     }
 }
 
