@@ -139,10 +139,13 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
     }
 
     if let Some(assigned) = changed_condition(service, wanted, ADDRESS_ASSIGNED) {
-        if !verdict.unmet.is_empty() {
+        // The message also suggests an address, which changes with other Services. That is no news about this one.
+        let shown = service.condition(ADDRESS_ASSIGNED).map_or("", |shown| &shown.message);
+        let is_news = |cause: &RefusalCause| !shown.contains(&cause.message(service));
+        if verdict.unmet.iter().any(is_news) {
             events.push(event(service, EventType::Warning, verdict.reason(), assigned.message.clone()));
         }
-        for cause in verdict.notes.iter().filter(|cause| needs_warning(cause)) {
+        for cause in verdict.notes.iter().filter(|cause| needs_warning(cause) && is_news(cause)) {
             events.push(event(service, EventType::Warning, cause.reason(), cause.message(service)));
         }
     }

@@ -17,8 +17,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    BgpConf, EipName, EipPatch, FamilyPolicy, Issue, IssueReason, OptIn, ResourceVersion, Sharing, WallTime,
-    WriteOutcome,
+    BgpConf, EipName, EipPatch, FamilyPolicy, Issue, IssueReason, Namespace, OptIn, ResourceVersion, Selector, Sharing,
+    WallTime, WriteOutcome,
 };
 
 use super::*;
@@ -183,6 +183,31 @@ fn nothing_is_written_while_openelb_runs() {
     assert!(!takes_over.only_observes);
     assert_eq!(vips(&takes_over.plan, "n/t"), ips(&["10.0.0.1"]));
     assert!(service_patches(&takes_over)["n/t"].remove_finalizer);
+}
+
+#[test]
+fn admitting_one_service_sends_no_event_to_the_others() {
+    let labeled = Selector::labels([("admit".to_owned(), "yes".to_owned())].into());
+    let strict =
+        eip("a", "10.0.0.1-10.0.0.9").with(|e| (e.enforce_selectors, e.service_selector) = (true, Some(labeled)));
+    let services = [
+        service("n/a").holds(&["10.0.0.1"]),
+        service("n/b").holds(&["10.0.0.2"]),
+        service("n/c").holds(&["10.0.0.3"]).requested(&["10.9.9.9"]),
+    ];
+    let mut snapshot = snapshot(&[strict, eip("b", "10.0.1.1-10.0.1.9").default_eip()], &services);
+    let namespace = Namespace { name: "n".into(), labels: Default::default() };
+    snapshot.namespaces.insert("n".into(), Arc::new(namespace));
+    let mut memory = memory();
+    let refusals = crate::testing::settle(&mut snapshot, &mut memory, seconds(1));
+    assert_eq!(warnings(&refusals).filter(|event| event.reason == "NoLongerAdmitted").count(), 3);
+
+    let admitted = Arc::make_mut(snapshot.services.get_mut(&services[0].id).unwrap());
+    admitted.labels = [("admit", "yes")].into_iter().collect();
+    let steps = crate::testing::settle(&mut snapshot, &mut memory, seconds(2));
+
+    assert!(service_patches(&steps[0]).contains_key("n/b"), "its suggested address has changed");
+    assert_eq!(warnings(&steps).next(), None);
 }
 
 #[test]
