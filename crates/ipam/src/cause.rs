@@ -314,6 +314,9 @@ const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address 
 const NO_SECOND_ADDRESS: &str = "; ironlb allocates no second address of a family, so a longer list may name only \
     addresses that the Service has";
 
+/// It comes before the advice on sharing, because many users want to take the address over instead.
+const ONCE_FREE: &str = "this Service gets the address once it is free";
+
 const SHARE_NODES: &str = "put both Services into one namespace and give them the same annotation \
     ironlb.io/sharing-key, use externalTrafficPolicy Cluster for both, or request another address";
 
@@ -449,13 +452,13 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestTaken { address, by, port: Some(port) } => write!(
                 f,
-                "{by} has the requested address {address} and uses {} as well; request another address, or change a \
-                 port",
+                "{by} has the requested address {address} and uses {} as well; {ONCE_FREE}; to share it, change a port",
                 PortText(*port, by)
             ),
             Self::RequestTaken { address, by, port: None } => write!(
                 f,
-                "{by}, which ironlb does not serve, has the requested address {address}; request another address"
+                "{by}, which ironlb does not serve, has the requested address {address}; {ONCE_FREE}; wait, or request \
+                 another address"
             ),
             Self::RequestsSwapped { address, held, by } => write!(
                 f,
@@ -465,22 +468,23 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharingForbidden { address, by, sharing: Sharing::Namespace } => write!(
                 f,
-                "{by} has the requested address {address}, and the Eip allows sharing only within a namespace; request \
-                 another address, or set the Eip's spec.sharing to Cluster"
+                "{by} has the requested address {address}; {ONCE_FREE}; to share it on other ports across namespaces, \
+                 set the Eip's spec.sharing to Cluster (see docs/eip.md for the risks)"
             ),
             Self::SharingForbidden { address, by, .. } => write!(
                 f,
-                "{by} has the requested address {address}, and the Eip does not allow sharing; request another address"
+                "{by} has the requested address {address}; {ONCE_FREE}; the Eip does not allow sharing, so wait, or \
+                 request another address"
             ),
             Self::SharingNotRequested { address, by } => write!(
                 f,
-                "{by} has the requested address {address} and does not offer to share it; give both Services the same \
-                 annotation {SHARING_KEY}, or request another address"
+                "{by} has the requested address {address}; {ONCE_FREE}; to share it on other ports, give both Services \
+                 the same annotation {SHARING_KEY}"
             ),
             Self::SharingWouldMoveOwner { address, by } => write!(
                 f,
-                "{by} has the requested address {address}, and sharing could change which node announces it, because \
-                 one of the Services has externalTrafficPolicy Local; {SHARE_NODES}"
+                "{by} has the requested address {address}; {ONCE_FREE}; sharing could change which node announces it, \
+                 because one of the Services has externalTrafficPolicy Local; {SHARE_NODES}"
             ),
             Self::HeldByOther { address, by: Some(other), .. } if other.product == Product::ServiceLb => write!(
                 f,

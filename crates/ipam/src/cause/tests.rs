@@ -203,3 +203,14 @@ fn no_message_has_details_of_services_in_another_namespace() {
         assert_eq!(to_other_tenant.unnamed(), Some(&web).filter(|_| names_it), "{text}");
     }
 }
+
+#[test]
+fn taken_address_is_promised_once_it_is_free_unless_two_services_wait_for_each_other() {
+    for cause in all_reasons().iter().filter(|cause| cause.reason() == Reason::AddressTaken) {
+        let text = cause.to_string();
+        let before_sharing = text.split("shar").next().unwrap();
+
+        let is_swap = matches!(cause, RefusalCause::RequestsSwapped { .. });
+        assert_eq!(before_sharing.contains("once it is free"), !is_swap, "{text}");
+    }
+}

@@ -58,7 +58,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         asks("neighbor", NAMESPACE, "TCP", 443).has(NAMESPACE, "Shared", &["shared-addresses/namesake"]),
         asks("other-namespace", NAMESPACE, "TCP", 443)
             .in_namespace("other")
-            .waits("AddressTaken", &[NAMESPACE, HIDDEN, "within a namespace"]),
+            .waits("AddressTaken", &[NAMESPACE, HIDDEN, "once it is free"]),
         asks("one-sided", AUTOMATIC, "TCP", 443)
             .waits("AddressTaken", &[AUTOMATIC, "shared-addresses/automatic", "both Services"]),
         asks("other-namespace-2", AUTOMATIC, "TCP", 443)
