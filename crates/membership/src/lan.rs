@@ -421,7 +421,7 @@ impl Lan {
     }
 
     fn test_own_link(&mut self) {
-        let has_changed = self.own_link.run(&self.members, self.link.gateways.first().copied(), &mut self.prober);
+        let has_changed = self.own_link.run(&self.members, &self.link.gateways, &mut self.prober);
         if has_changed {
             self.outputs.push_back(Output::Changed);
         }

@@ -3,7 +3,7 @@
 //! Late hellos only start a test, because a busy speaker is late too. The test probes other hosts, whose kernels
 //! answer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -146,7 +146,7 @@ impl OwnLink {
     }
 
     /// Counts the last probe, and sends the next one. Returns true if the verdict has changed.
-    pub(crate) fn run(&mut self, members: &Members, gateway: Option<IpAddr>, prober: &mut Prober) -> bool {
+    pub(crate) fn run(&mut self, members: &Members, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
         let now = prober.now();
         let before = (self.quality(members), self.is_lossy());
         for verdict in
@@ -156,13 +156,13 @@ impl OwnLink {
         }
 
         // A single witness must know whether a loss was its own.
-        if gateway.is_some() && members.is_single_witness_in_doubt() {
+        if !gateways.is_empty() && members.is_single_witness_in_doubt() {
             self.test_until(now + LINK_PROBE_INTERVAL);
         }
         if now >= self.next_probe_at {
-            self.count_missing_answer(members, gateway, now);
+            self.count_missing_answer(members, gateways, now);
             if self.is_testing(now) {
-                self.step(members, gateway, prober);
+                self.step(members, gateways, prober);
             } else {
                 self.answers = 0;
             }
@@ -170,10 +170,10 @@ impl OwnLink {
         before != (self.quality(members), self.is_lossy())
     }
 
-    fn count_missing_answer(&mut self, members: &Members, gateway: Option<IpAddr>, now: AwakeTime) {
+    fn count_missing_answer(&mut self, members: &Members, gateways: &BTreeSet<IpAddr>, now: AwakeTime) {
         let Some(address) = self.awaited.take() else { return };
         // The only other node may be dying. That must not delay the proof which this node needs to replace it.
-        if Some(address) == gateway || members.nodes_to_probe().len() == 2 {
+        if gateways.contains(&address) || members.nodes_to_probe().len() == 2 {
             self.answers = 0;
             self.missed_at = Some(now);
         }
@@ -185,7 +185,8 @@ impl OwnLink {
 
     /// True if the hosts that this node can probe show whose link loses frames.
     fn can_judge(&self, members: &Members, gateway: Option<IpAddr>, now: AwakeTime) -> bool {
-        let has_gateway = gateway.is_some_and(|address| self.host(address).mac.is_some());
+        // If a gateway limits ARP, the other node may get all its answers, and blame its own link for the losses of this one.
+        let has_gateway = gateway.is_some_and(|address| self.host(address).mac.is_some() || members.has_bad_link());
         match members.nodes_to_probe().len() {
             // A gateway may limit its answers, so it never decides alone. Late hellos stand for the missed probes of
             // nodes that have no address.
@@ -196,9 +197,14 @@ impl OwnLink {
     }
 
     /// Judges the link, and probes the host that has waited longest.
-    fn step(&mut self, members: &Members, gateway: Option<IpAddr>, prober: &mut Prober) {
+    fn step(&mut self, members: &Members, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) {
         let now = prober.now();
         self.hosts.retain(|_, host| now < host.probed_at + RESULT_LIFETIME);
+        // One gateway is enough. They take turns until one has answered.
+        let gateway = gateways.iter().copied().min_by_key(|address| {
+            let host = self.host(*address);
+            (host.mac.is_none(), host.probed_at)
+        });
         let mut targets = members.nodes_to_probe();
         targets.extend(gateway.map(|address| (address, self.host(address).mac.unwrap_or(MacAddr::BROADCAST))));
         if self.can_judge(members, gateway, now) {
@@ -305,7 +311,7 @@ mod tests {
             members.advance_time(LINK_PROBE_INTERVAL);
             members.hear_any();
             prober.set_time(members.awake());
-            link.run(&members, None, &mut prober);
+            link.run(&members, &BTreeSet::new(), &mut prober);
             for (address, sent) in prober.take_probes() {
                 // The host sends requests of its own, whether it gets the probe or not.
                 link.hear(HostFrame { address, mac: sent.to, kind: FrameKind::Request });

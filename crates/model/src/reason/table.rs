@@ -242,7 +242,8 @@ reasons! {
         UnstableHellos: Error, "Speakers keep losing contact with each other, probably because a link drops frames.",
             "Find the node that reports its own link, or that all reports have in common. Check its cable, interface \
              and switch port, and whether a flood fills the link. If it keeps its addresses, annotate it with \
-             `ironlb.io/drain=true`. If there is no such node, check the switch.";
+             `ironlb.io/drain=true`. If there is no such node, check the switch. Both of two nodes can report their \
+             own link if the gateway limits ARP.";
         MissingHelloKey: Error, "The speaker has no key for its hellos, so Layer 2 failover is slow.",
             "Check the logs of the controller, which creates the Secret `ironlb-hello-key`. Delete this Secret if it \
              is invalid.",

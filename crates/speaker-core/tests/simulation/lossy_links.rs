@@ -216,6 +216,33 @@ fn no_vip_leaves_a_good_link_if_the_gateway_limits_arp() {
 }
 
 #[test]
+fn no_vip_leaves_a_good_link_if_that_node_uses_up_the_limit_of_the_gateway() {
+    for seed in 0..8 {
+        let mut cluster = two_owners(seed, 700);
+        cluster.network.gateway_ignores = Some(1);
+        cluster.run(30_000);
+
+        cluster.fault(Fault::Loss(1, CLUSTER, 300));
+        cluster.run(90_000);
+
+        assert!(!cluster.offered.contains(&0), "seed {seed}");
+    }
+}
+
+#[test]
+fn vips_leave_the_lossy_one_of_two_nodes_although_another_gateway_is_dead() {
+    for seed in 0..8 {
+        let mut cluster = two_owners(seed, 0);
+        cluster.edit(1, |objects| site::edit_eip(objects, |eip| eip.gateways = vec![site::ip("10.253.0.1")]));
+
+        cluster.fault(Fault::Loss(0, CLUSTER, 300));
+        cluster.run(30_000);
+
+        assert!(!owns_any(&cluster, 0), "seed {seed}");
+    }
+}
+
+#[test]
 fn none_of_two_nodes_hands_over_if_both_links_are_lossy() {
     for (seed, loss) in (0..20).zip([30, 50, 100, 150, 300].repeat(4)) {
         let mut cluster = two_owners(seed, 0);

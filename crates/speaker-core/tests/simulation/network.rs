@@ -31,6 +31,8 @@ pub(crate) struct Network {
     pub(crate) lacks_hellos: bool,
     /// The switch drops what this node answers for vips.
     pub(crate) drops_answers_of: Option<u32>,
+    /// The gateway limits ARP, and the probes of other nodes always use up its limit before those of this one arrive.
+    pub(crate) gateway_ignores: Option<u32>,
     /// One of a thousand frames is lost.
     pub(crate) loss: u64,
     /// The same for the links of single nodes: for the frames that they send, and for those that they receive.

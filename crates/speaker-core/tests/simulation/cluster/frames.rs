@@ -273,7 +273,8 @@ impl Cluster {
         let mut hosts: Vec<u32> = self.answering(lan, probed).collect();
         hosts.retain(|owner| self.lan(lan).drops_answers_of != Some(*owner));
         hosts.extend(node);
-        if in_ipv4(probed) == gateway(lan) || self.used.contains(&probed) {
+        let has_gateway = in_ipv4(probed) == gateway(lan) && self.lan(lan).gateway_ignores != Some(from);
+        if has_gateway || self.used.contains(&probed) {
             hosts.push(GATEWAY);
         }
         hosts.retain(|host| reached.contains(host) && self.connects(lan, from, *host));
