@@ -49,7 +49,7 @@ enum Rule {
     Proxy,
     /// The node is healthy, and can forward the connections of a cordoned owner.
     Cordon,
-    /// The node is not an owner that has long been without the API server.
+    /// The node is not an owner that has long been without the API server. Of the others, healthy ones come first.
     Contact,
 }
 
@@ -551,6 +551,8 @@ impl<'a> EipRules<'a> {
         }
         if let Some(successors) = candidates.faults.successors(vip, &candidates.with_proxy) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
+            // A cordoned node would offer the vip at once, and the old owner could take it back.
+            rules.push((Rule::Contact, Cow::Borrowed(&candidates.healthy)));
         }
     }
 

@@ -530,3 +530,25 @@ fn a_vip_leaves_a_second_lossy_link_some_minutes_after_the_first_one_is_repaired
         run.wait(200_000, true).unwrap_or_else(|breach| panic!("seed {seed}: {breach}"));
     }
 }
+
+/// By its old objects, n0 is the only common node of a shared vip. The cordoned n2 replaces it. Then n1 gets the API
+/// server back, and cannot yet tell that n0 is cut off.
+///
+/// The bug: n2 offered the vip to n1, n0 took the offer, and n2 replaced n0 again, twice a second.
+#[test]
+fn a_cordoned_node_leaves_an_owner_without_the_api_server_to_a_healthy_node() {
+    let vip = ip("192.168.9.0");
+    let services = [Allocate(vip, TrafficPolicy::Cluster, vec![1, 2]), Share(vip, vec![0])];
+    let steps = [
+        Settle(10_000),
+        Inject(ApiServer(1, false)),
+        Inject(ApiServer(0, false)),
+        Settle(70_000),
+        Inject(Fault::Cordon(2, true)),
+        Settle(10_000),
+        Inject(ApiServer(1, true)),
+        Settle(60_000),
+    ];
+
+    assert_promise_holds(|seed| with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
+}
