@@ -60,7 +60,8 @@ pub(crate) struct Past {
     pub(crate) bad_links: usize,
     /// The nodes whose links have lost frames within [`DOUBTFUL`].
     pub(crate) doubtful: Vec<u32>,
-    /// A node that cannot receive on the second LAN. At some time during this fault, it was the only speaker there.
+    /// A node that cannot receive on the second LAN. At some time during this fault, it was the only speaker there,
+    /// or the LAN has no subnet.
     pub(crate) deaf_while_alone: Option<u32>,
 }
 

@@ -408,7 +408,9 @@ impl Run {
     /// See [`Past::deaf_while_alone`].
     fn find_deaf_while_alone(&self) -> Option<u32> {
         let cluster = &self.cluster;
-        let is_alone = !cluster.all().any(|node| cluster.node(node).has_front && is_heard_everywhere(cluster, node));
+        // Without a subnet, a new speaker cannot tell that it should hear others.
+        let is_alone = !cluster.has_front_subnet
+            || !cluster.all().any(|node| cluster.node(node).has_front && is_heard_everywhere(cluster, node));
         let mut deaf = cluster.all().filter(|node| cluster.lan(FRONT).only_sends(*node));
         deaf.find(|node| is_alone || self.deaf_while_alone == Some(*node))
     }
