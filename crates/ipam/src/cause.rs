@@ -584,9 +584,9 @@ impl fmt::Display for RefusalCause {
             Self::HeldInOtherEip { address, eip, named } => write!(
                 f,
                 "{address} is in {}, but this Service names Eip {named}; the Service keeps the address; to move it, \
-                 remove annotation {EIP} and any request for this address, then set the annotation again; both edits \
-                 must keep annotation {ALLOCATION}, which kubectl replace and Terraform remove (see \
-                 docs/gitops.md); to keep the address, name the Eip that contains it",
+                 request an address of that Eip, or remove annotation {EIP} and any request for this address, then set \
+                 the annotation again; both edits must keep annotation {ALLOCATION}, which kubectl replace and \
+                 Terraform remove (see docs/gitops.md); to keep the address, name the Eip that contains it",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
