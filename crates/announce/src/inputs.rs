@@ -109,6 +109,7 @@ mod tests {
         let mut kept = vec![
             veth("eth0", "192.0.2.1/24"),
             veth("eth1", "2001:db8::1/64"),
+            veth("eth3", "169.254.0.1/16"),
             interface("bond0", &["192.0.2.2/24"]),
             port("eth2", "bond0"),
             Interface { bridge: true, ..interface("cni0", &["10.244.1.1/24"]) },

@@ -113,6 +113,14 @@ mod tests {
                 ..broken
             },
             Row {
+                name: "IPv6 forwards",
+                change: |decided, _| {
+                    decided.candidacies = [(ip("fd00::1"), decided.candidacies[&vip(0)].clone())].into()
+                },
+                off: &[ETH0],
+                ..working
+            },
+            Row {
                 name: "a second interface forwards",
                 change: |decided, _| decided.ipv4_interfaces.extend(["eth1".into()]),
                 disabled: &[],

@@ -313,4 +313,14 @@ mod tests {
             BgpPlan { own, sessions: BTreeMap::new(), refused: BTreeMap::new(), vips, policy: None, is_booting: false };
         assert_eq!(arrivals(&[], &plan, &view), [("eth0".into(), [FAR].into())].into());
     }
+
+    #[test]
+    fn no_packets_arrive_on_a_loopback_or_dummy_interface_with_the_address_of_a_session() {
+        let nic = |name| interface(name, &["192.0.2.1/32"]);
+        for nic in [Interface { loopback: true, ..nic("lo") }, Interface { no_arp: true, ..nic("dummy0") }] {
+            let interfaces = Interfaces { by_name: [(nic.name.clone(), nic)].into() };
+
+            assert_eq!(receiving_interface(ip("192.0.2.1"), &interfaces), None);
+        }
+    }
 }

@@ -707,6 +707,9 @@ fn an_ipv6_route_needs_an_ipv6_address_of_the_node() {
 
     edit_node(&mut snapshot, 0, |node| node.addresses = vec![ip("10.255.0.1")]);
     assert_eq!(prefixes(&snapshot), [""; 0], "the node has no IPv6 address as next hop");
+
+    put_peer(&mut snapshot, "leaf1", Peering { families: both.into(), ..peering("2001:db8::fe", 65001) });
+    assert_eq!(prefixes(&snapshot), ["2001:db8:1::5/128"], "the address of an IPv6 connection is a next hop");
 }
 
 #[test]

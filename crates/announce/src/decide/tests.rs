@@ -872,6 +872,15 @@ fn a_vip_stays_on_the_lan_of_a_dead_node_however_the_eip_overlaps_its_subnet() {
 }
 
 #[test]
+fn a_strictly_excluded_node_does_not_tie_a_vip_to_its_subnet() {
+    let mut site = site_with_second_lan("192.0.2.192/26");
+    edit_node(&mut site, 0, |node| node.excluded = true);
+    let view = LocalView { exclude_label: ExcludeLabel::Strict, ..view(1, 2) };
+
+    assert_eq!(owners(&site, ip("192.0.2.200"), &[view]), [node_name(1)]);
+}
+
+#[test]
 fn an_owner_on_the_wrong_lan_stops_when_a_node_on_the_right_one_appears() {
     let (site, address) = (site_with_second_lan("192.0.2.192/26"), ip("192.0.2.200"));
     let view = LocalView { owners: [(address, node_name(1))].into(), ..view(1, 2) };

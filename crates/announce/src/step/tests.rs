@@ -152,6 +152,17 @@ fn in_layer2_a_node_waits_for_a_minute_while_the_last_owner_serves_and_reports_t
 }
 
 #[test]
+fn in_layer2_a_shared_vip_waits_until_kube_proxy_serves_its_local_service() {
+    let holders = [("n/a", TrafficPolicy::Cluster, &[0][..]), ("n/b", TrafficPolicy::Local, &[0])];
+    let (mut site, mut memory) = (crate::serving::tests::sharing(site(1, 0), &holders), Memory::default());
+    site.services.values_mut().for_each(|service| Arc::make_mut(service).health_check_node_port = Some(30_000));
+
+    let _ = step(&site, &view(), &mut memory, at(0));
+
+    assert!(memory.waits_for_kube_proxy(vip(0)));
+}
+
+#[test]
 fn an_owner_that_hands_over_reports_a_local_service_without_a_serving_pod() {
     struct Row {
         old_pods: &'static [u32],
@@ -227,4 +238,15 @@ fn while_openelb_runs_a_node_counts_as_owner_only_on_a_lan_that_fits_into_a_ring
     let owners = step(&site, &view, &mut Memory::default(), at(0)).owners;
 
     assert_eq!(owners.all().map(|(vip, _)| vip).collect::<Vec<_>>(), [on_small_lan]);
+}
+
+#[test]
+fn while_openelb_runs_a_node_without_a_lan_does_not_count_as_owner() {
+    let mut site = site(2, 1);
+    site.openelb.push("DaemonSet".to_owned());
+    let view = LocalView { interfaces: ironlb_model::Interfaces::default(), ..view() };
+
+    let owners = step(&site, &view, &mut Memory::default(), at(0)).owners;
+
+    assert_eq!(owners.all().count(), 0);
 }

@@ -60,6 +60,7 @@ fn each_condition_holds_for_what_it_names() {
         (RouteCondition::Prefix(MatchOption::Invert, vec![range("::/0", 0, 128), range("10.0.0.0/8", 8, 24)]), true),
         (RouteCondition::Prefix(MatchOption::Invert, vec![]), true),
         (RouteCondition::Neighbor(MatchOption::Any, vec![prefix("192.0.2.0/24")]), true),
+        (RouteCondition::Neighbor(MatchOption::Any, vec![prefix("192.0.2.0/24"), prefix("fe80::1/128")]), true),
         (RouteCondition::Neighbor(MatchOption::Invert, vec![prefix("192.0.2.0/24")]), false),
         (RouteCondition::Neighbor(MatchOption::Invert, vec![]), true),
         (RouteCondition::AsPathLength(Comparison::Equal, 1), true),

@@ -127,6 +127,22 @@ fn only_a_host_route_has_a_weight() {
 }
 
 #[test]
+fn a_path_to_another_node_does_not_have_the_weight_of_this_node() {
+    let mut site = bgp_site(3, 1);
+    edit_eip(&mut site, |eip| eip.routes.weighted = true);
+    edit_service(&mut site, "s0", |service| service.traffic_policy = TrafficPolicy::Local);
+    put_endpoints(&mut site, "s0", &[0, 0, 1]);
+    edit_node(&mut site, 0, |node| node.labels = [("edge", "yes")].into());
+    let node_selector = Some(Selector::labels([("edge".to_owned(), "yes".to_owned())].into()));
+    let families = [(IpFamily::V4, FamilySettings { add_path_send: 2, ..FamilySettings::default() })].into();
+    put_peer(&mut site, "leaf1", Peering { node_selector, families, ..peering("192.0.2.254", 65001) });
+
+    let weights: Vec<_> = routes_for_leaf(&site).iter().map(|(_, route)| route.link_bandwidth).collect();
+
+    assert_eq!(weights, [Some(250_000), None]);
+}
+
+#[test]
 fn an_aggregate_follows_its_least_lowered_vip() {
     let site = site_with(2, &[entry("leaf1", 24, 1), entry("leaf1", 32, 2)]);
     struct Row {
@@ -179,6 +195,14 @@ fn a_vip_is_advertised_if_the_policy_accepts_one_of_its_prefixes() {
 
         assert_eq!(decided(&site).report.bgp.advertised_count, advertised, "/{least} to /{most} rejected");
     }
+}
+
+#[test]
+fn a_local_vip_is_advertised_if_the_policy_accepts_its_host_route() {
+    let mut site = site_rejecting(24, 24);
+    edit_service(&mut site, "s0", |service| service.traffic_policy = TrafficPolicy::Local);
+
+    assert_eq!(decided(&site).report.bgp.advertised_count, 1);
 }
 
 #[test]

@@ -101,3 +101,18 @@ fn no_path_leads_to_a_booting_node_without_a_session() {
         assert_eq!(found.bgp.vips[&vip(0)].others.is_empty(), is_booting);
     }
 }
+
+#[test]
+fn booting_node_waits_for_its_health_check_only_if_a_current_report_shows_one() {
+    for is_current in [true, false] {
+        let (mut site, mut memory) = (bgp_site(2, 1), booting());
+        other(&mut site).kube_proxy = Some(true);
+        other(&mut site).ready = is_current;
+        let view = LocalView { kube_proxy: Some(false), ..current_view() };
+        decide_for(&site, &view, &mut memory, at(100));
+
+        let after_the_delay = decide_for(&site, &view, &mut memory, at(110));
+
+        assert_eq!(after_the_delay.report.bgp.booting, is_current);
+    }
+}

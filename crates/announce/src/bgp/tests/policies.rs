@@ -111,15 +111,41 @@ fn a_route_has_the_next_hop_that_the_policy_sets() {
 
 #[test]
 fn a_policy_sees_the_address_of_the_node_as_next_hop() {
-    let mut site = bgp_site(3, 1);
-    let conditions = vec![RouteCondition::NextHop(vec![crate::site::node_address(0).into()])];
-    let accepts =
-        Statement { name: "s".to_owned(), conditions, actions: Vec::new(), disposition: Some(Disposition::Accept) };
-    let export = Chain { statements: vec![accepts], default: Disposition::Reject };
+    struct Row {
+        name: &'static str,
+        router: &'static str,
+        source: Option<&'static str>,
+        /// Our address of the connection.
+        local: Option<&'static str>,
+        next_hop: &'static str,
+    }
+    let usual = Row {
+        name: "InternalIP",
+        router: "192.0.2.254",
+        source: None,
+        local: Some("10.255.0.1"),
+        next_hop: "10.255.0.1",
+    };
+    let rows = [
+        Row { name: "a second interface", local: Some("192.0.2.7"), next_hop: "192.0.2.7", ..usual },
+        Row { name: "no connection yet", source: Some("192.0.2.7"), local: None, next_hop: "192.0.2.7", ..usual },
+        Row { name: "a router on the node", router: "127.0.0.1", local: Some("127.0.0.1"), ..usual },
+        usual,
+    ];
 
-    put_policy(&mut site, Policy { import: Chain::default(), export });
+    for Row { name, router, source, local, next_hop } in rows {
+        let mut site = bgp_site(3, 1);
+        put_peer(&mut site, "leaf1", Peering { source_address: source.map(ip), ..peering(router, 65001) });
+        let conditions = vec![RouteCondition::NextHop(vec![ip(next_hop).into()])];
+        let accepts =
+            Statement { name: "s".to_owned(), conditions, actions: Vec::new(), disposition: Some(Disposition::Accept) };
+        let export = Chain { statements: vec![accepts], default: Disposition::Reject };
+        put_policy(&mut site, Policy { import: Chain::default(), export });
 
-    assert_eq!(prefixes(&site), ["10.0.0.0/32"]);
+        let plan = decide_for(&site, &view(0, 3), &mut Memory::default(), at(1)).bgp;
+
+        assert_eq!(plan.routes("leaf1", local.map(ip), &site.nodes, &node_name(0)).len(), 1, "{name}");
+    }
 }
 
 /// Accepts only routes whose AS path is the AS number of the nodes.

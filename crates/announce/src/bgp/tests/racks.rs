@@ -163,6 +163,20 @@ fn drained_node_keeps_the_last_route_of_its_rack_also_across_a_restart() {
 }
 
 #[test]
+fn drained_node_that_has_had_no_session_leaves_the_vip_to_a_node_with_the_same_peer() {
+    let view = LocalView { established: BTreeMap::new(), ..behind(&["192.0.2.1"]) };
+    for neighbor in [gateway(IpFamily::V4, None), Neighbor::Address(ip("192.0.2.1"))] {
+        let mut site = site_with(neighbor.clone());
+        edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Annotation));
+        report_router(&mut site, 1, 1);
+
+        let plan = decide_for(&site, &view, &mut Memory::default(), at(100)).bgp;
+
+        assert!(plan.vips.is_empty(), "{neighbor}");
+    }
+}
+
+#[test]
 fn paths_lead_only_to_nodes_of_the_own_rack() {
     const RACK: &str = "openelb.kubesphere.io/rack";
     let mut site = bgp_site(3, 1);
@@ -203,4 +217,14 @@ fn established_session_does_not_change_to_a_link_local_source() {
     let source = ipv6_source(&["fe80::1/64"], &mut memory);
 
     assert_eq!(source, Some(ip("2001:db8:5::1")));
+}
+
+#[test]
+fn established_session_does_not_keep_the_address_of_its_previous_source_interface() {
+    let (mut site, view, mut memory) = (bgp_site(2, 1), behind(&[]), Memory::default());
+    for (name, want) in [("eth0", Ok(Some(crate::site::node_address(0)))), ("eth9", Err(Reason::NoSourceAddress))] {
+        put_peer(&mut site, "leaf1", Peering { source_interface: Some(name.into()), ..peering("192.0.2.1", 65001) });
+
+        assert_eq!(resolved(&site, &view, &mut memory).map(|peering| peering.source_address), want, "{name}");
+    }
 }
