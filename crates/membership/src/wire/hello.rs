@@ -419,6 +419,17 @@ mod tests {
         assert_eq!(Hello::parse(&part_of_two(2).encode()), None);
     }
 
+    #[test]
+    fn a_hello_without_a_node_name_or_a_timeout_is_refused() {
+        for hello in [
+            Hello { node: "".into(), ..Hello::example() },
+            Hello { interval: Duration::ZERO, ..Hello::example() },
+            Hello { multiplier: 0, ..Hello::example() },
+        ] {
+            assert_eq!(Hello::parse(&hello.encode()), None);
+        }
+    }
+
     proptest! {
         #[test]
         fn a_hello_is_read_as_it_was_written(claims in prop::collection::vec((any::<IpAddr>(), any_claim()), 0..50)) {

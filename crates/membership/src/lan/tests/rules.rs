@@ -337,3 +337,19 @@ fn unread_frames_delay_a_failover_by_two_seconds() {
 
     assert_eq!(failover_millis(true).unwrap(), failover_millis(false).unwrap() + 2000);
 }
+
+/// The Eip may have another interface now, and only a new decision claims the vip there.
+#[test]
+fn an_election_that_ends_a_conflict_causes_a_new_decision() {
+    let mut lan = lan(at(1000));
+    lan.elect(lan.now, Election { new: [VIP].into(), ..election(Candidacy::Candidate { rank: 0 }) }, |_| true);
+    for _ in 0..150 {
+        lan.hear_host(lan.now, answer(VIP, MacAddr([4; 6])), None);
+        run(&mut lan, 20, &[]);
+    }
+    assert_eq!(lan.used().count(), 1);
+
+    lan.elect(lan.now, Election { candidacies: BTreeMap::new(), ..election(Candidacy::HandsOver) }, |_| true);
+
+    assert!(run(&mut lan, 0, &[]).contains(&Output::Changed));
+}
