@@ -162,5 +162,5 @@ fn leads_to_any(nic: &Interface, hosts: &BTreeSet<IpAddr>) -> bool {
 }
 
 pub(crate) fn is_on_link(prefixes: &[Prefix], address: IpAddr) -> bool {
-    prefixes.iter().any(|own| is_subnet(own) && own.contains(&address) && own.addr() != address)
+    prefixes.iter().any(|own| own.contains(&address) && own.addr() != address)
 }

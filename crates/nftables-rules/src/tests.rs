@@ -179,6 +179,15 @@ fn a_bgp_ring_has_the_nodes_of_the_subnet_that_forward() {
             hop: Some(RingHop { next: 2, nodes: 2, resets: true }),
         },
         Row {
+            name: "next node is on another subnet, and has an address of this node",
+            nodes: 3,
+            change: |node| {
+                node.add_address("eth0", "192.0.2.1/24");
+                node.report(1).interfaces[1].prefixes = vec!["192.0.2.1/24".parse().unwrap()];
+            },
+            hop: Some(RingHop { next: 2, nodes: 2, resets: true }),
+        },
+        Row {
             name: "policy Local in a small subnet",
             nodes: 3,
             change: |node| node.make_local(&[2]),
@@ -364,6 +373,65 @@ fn each_eip_with_a_tcp_port_is_probed_on_several_ports_and_namespaces_take_turns
     let probes = (0..4).flat_map(|_| checks.next_round(Timestamp::ZERO));
     let targets: BTreeSet<_> = probes.map(|probe| (probe.target.ip(), probe.target.port())).collect();
     assert_eq!(targets, [(vip(0), 22), (vip(0), 80), (vip(1), 1), (vip(1), 2), (ip("172.30.0.1"), 53)].into());
+}
+
+#[test]
+fn only_paths_that_can_be_in_a_ring_are_probed() {
+    fn edge(node: &mut Node0, nodes: [u32; 2]) -> Option<ironlb_model::Selector> {
+        nodes.into_iter().for_each(|n| edit_node(&mut node.site, n, |edge| edge.labels = [("edge", "yes")].into()));
+        Some(ironlb_model::Selector::labels([("edge".into(), "yes".into())].into()))
+    }
+    fn select_in_eip(node: &mut Node0, nodes: [u32; 2]) {
+        let selector = edge(node, nodes);
+        edit_eip(&mut node.site, |eip| eip.node_selector = selector);
+    }
+    fn select_in_peer(node: &mut Node0) {
+        let selector = edge(node, [0, 5]);
+        Arc::make_mut(node.site.bgp_peers.get_mut("leaf").unwrap()).peering.as_mut().unwrap().node_selector = selector;
+    }
+
+    struct Row {
+        name: &'static str,
+        node: Node0,
+        change: Change,
+        probed: &'static [u32],
+    }
+    let small = |name, change| Row { name, node: Node0::layer2(3), change, probed: &[] };
+    let large = |name, change| Row { name, node: Node0::bgp(20), change, probed: &[5] };
+    let rows = [
+        Row { probed: &[1, 2], ..small("all nodes forward", |_| ()) },
+        small("this node does not forward", |node| node.view.forwards.clear()),
+        small("the Eip does not select this node", |node| select_in_eip(node, [1, 2])),
+        small("OpenELB runs", |node| node.site.openelb.push("DaemonSet".to_owned())),
+        large("the Eip selects two nodes of a large subnet", |node| select_in_eip(node, [0, 5])),
+        large("the BgpPeer selects two nodes of a large subnet", select_in_peer),
+    ];
+
+    for Row { name, mut node, change, probed } in rows {
+        change(&mut node);
+        let mut checks = PathChecks::default();
+
+        checks.update(&node.inputs(&node.decide()), &[(node_name(0), Timestamp::ZERO)].into());
+
+        let found: BTreeSet<_> = checks.next_round(Timestamp::ZERO).iter().map(|probe| probe.to).collect();
+        assert_eq!(found, probed.iter().copied().map(node_address).collect(), "{name}");
+    }
+}
+
+/// A Speaker object has room for only so many failed paths.
+#[test]
+fn at_most_1000_paths_are_probed() {
+    let mut node = Node0::layer2(12);
+    for n in 0..100 {
+        let (name, address) = (format!("p{n}"), format!("172.30.0.{n}"));
+        node.site.eips.insert(name.as_str().into(), Arc::new(eip(&name, &format!("{address}/32"))));
+        put_service(&mut node.site, service(&name, &[ip(&address)]));
+    }
+    let mut checks = PathChecks::default();
+
+    checks.update(&node.inputs(&node.decide()), &[(node_name(0), Timestamp::ZERO)].into());
+
+    assert_eq!(checks.next_round(Timestamp::ZERO).len(), 1000);
 }
 
 #[test]
@@ -639,6 +707,27 @@ fn a_link_local_gateway_brings_no_rules_to_the_bridge_of_the_pods() {
     node.view.gateways.insert(ip("fe80::1"));
 
     assert_eq!(node.rules().interfaces, [eth0].into());
+}
+
+#[test]
+fn a_tunnel_with_the_internal_ip_gets_rules_and_a_dummy_interface_does_not() {
+    for (name, prefix, has_rules) in [("wg0", "192.0.2.1/24", true), ("dummy0", "192.0.2.1/32", false)] {
+        let mut node = Node0::layer2(2);
+        edit_node(&mut node.site, 0, |own| own.addresses = vec![ip("192.0.2.1")]);
+        let nic = ironlb_model::Interface { index: 77, no_arp: true, ..interface(name, &[prefix]) };
+        node.view.interfaces.by_name.insert(nic.name.clone(), nic);
+
+        assert_eq!(node.rules().interfaces.contains(&77), has_rules, "{name}");
+    }
+}
+
+#[test]
+fn a_node_that_knows_no_external_interface_rejects_nothing() {
+    let mut node = Node0::bgp(2);
+
+    node.view.interfaces.by_name.remove(&"eth0".into());
+
+    assert_eq!(node.rules().rejected, None);
 }
 
 /// A node that advertises the aggregate 198.18.0.0/16.

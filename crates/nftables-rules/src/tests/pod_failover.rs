@@ -38,6 +38,13 @@ fn web(nodes: impl IntoIterator<Item = u32>) -> SliceTargets {
     slice(nodes, &[("", Transport::Tcp, 8080)])
 }
 
+/// Like [`web`], but in IPv6.
+fn web_v6(nodes: impl IntoIterator<Item = u32>) -> SliceTargets {
+    let mut slice = web(nodes);
+    slice.pods.iter_mut().zip(1..).for_each(|(pod, n)| pod.address = ip(&format!("fd00::{n}")));
+    slice
+}
+
 fn machine(draining: ConnectionDraining) -> RulesMachine {
     RulesMachine::new(RuleSettings { numbers: RoutingNumbers::DEFAULT, draining, pod_failover: true })
 }
@@ -51,6 +58,7 @@ struct Failure {
     node: Node0,
     heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     lost: LostNodes,
+    incarnations: Incarnations,
     last_contact: Option<Timestamp>,
     proxy_changed_at: Option<Timestamp>,
     masquerade_mark: Option<u32>,
@@ -82,6 +90,7 @@ impl Failure {
             node: Node0::layer2(nodes),
             heard: [("eth0".into(), (1..nodes).map(node_name).collect())].into(),
             lost: LostNodes::new(),
+            incarnations: Incarnations::new(),
             last_contact: None,
             proxy_changed_at: None,
             masquerade_mark: Some(0x4000),
@@ -135,7 +144,7 @@ impl Failure {
             report,
             heard: self.heard.clone(),
             lost: self.lost.clone(),
-            incarnations: BTreeSet::new(),
+            incarnations: self.incarnations.clone(),
             move_requests: BTreeMap::new(),
         };
         Facts {
@@ -320,6 +329,22 @@ fn after_a_long_outage_new_connections_wait_for_the_pods_of_the_node() {
             assert!(ports.iter().all(|one| !one.living.contains(&pod(2, 8080))), "{name}");
             failure.after(1000);
         }
+    }
+}
+
+#[test]
+fn a_rebooted_node_is_avoided_only_if_half_of_the_pods_in_the_family_of_the_vip_stay_in_use() {
+    for (name, further_pods, is_avoided) in [("IPv4", web([1]), true), ("IPv6", web_v6([1]), false)] {
+        let mut failure = Failure::new(3);
+        failure.put_slices("default", "s0", vec![web([0, 2, 2]), further_pods]);
+        failure.incarnations = [(node_name(2), 1)].into();
+        failure.after(15_000);
+
+        failure.lost.clear();
+        failure.incarnations = [(node_name(2), 2)].into();
+        failure.after(1000);
+
+        assert_eq!(failure.avoided().contains_key(&node_name(2)), is_avoided, "{name}");
     }
 }
 
@@ -583,13 +608,17 @@ fn all_else_is_left_to_kube_proxy() {
     }
 
     type Row = (&'static str, fn(&mut Failure));
-    let rows: [Row; 16] = [
+    let rows: [Row; 18] = [
         ("no node is lost", |failure| failure.lost.clear()),
         ("hellos arrive at the InternalIP", lose_second_link),
         ("InternalIP on another subnet", |failure| {
             edit_node(&mut failure.node.site, 2, |node| node.addresses = vec![ip("192.0.2.1")]);
         }),
         ("another node has the vip", |failure| _ = failure.node.view.owners.insert(vip(0), node_name(1))),
+        ("BGP without a session", |failure| {
+            failure.node.view.owners.clear();
+            edit_eip(&mut failure.node.site, |eip| eip.announcement = Announcement::Bgp);
+        }),
         ("no mark", |failure| failure.masquerade_mark = None),
         ("IPVS", |failure| failure.node.proxy = ProxyMode::Ipvs),
         ("policy Local", |failure| failure.edit(|service| service.traffic_policy = TrafficPolicy::Local)),
@@ -599,6 +628,9 @@ fn all_else_is_left_to_kube_proxy() {
         ("SCTP", use_sctp),
         ("two Services have the port", use_port_twice),
         ("no pod on the dead node", |failure| failure.put_slices("default", "s0", vec![web([0, 1])])),
+        ("only an IPv6 pod on the dead node", |failure| {
+            failure.put_slices("default", "s0", vec![web([0, 1]), web_v6([2])])
+        }),
         ("no other pod", |failure| failure.put_slices("default", "s0", vec![web([2])])),
         ("too many pods", |failure| failure.put_slices("default", "s0", vec![web(0..257)])),
         ("64 ports", |failure| failure.edit(|service| service.ports = (1..=64).map(ironlb_testkit::tcp).collect())),

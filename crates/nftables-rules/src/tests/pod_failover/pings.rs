@@ -53,6 +53,16 @@ fn a_silent_node_is_avoided_within_a_second_and_its_connections_never_end() {
 }
 
 #[test]
+fn a_node_that_dies_after_a_duplicate_reply_is_avoided() {
+    let mut failure = covered(3);
+    failure.input(Input::PingReplies(vec![node_address(2); 2]));
+
+    failure.silence(&[2]);
+
+    assert_eq!(failure.after(650), Some(Unconfirmed));
+}
+
+#[test]
 fn an_edge_node_is_ready_for_a_worker_that_dies_with_the_owner() {
     let workers = [ip("2001:db8::2"), ip("2001:db8::3")];
     let mut failure = Failure::new(4);
