@@ -1,12 +1,12 @@
 //! How a speaker reacts to the state of its own node: sockets, links, keys, rules and drains.
 
-use ironlb_announce::Established;
+use ironlb_announce::{Established, ProxyAnswer};
 use ironlb_membership::Keys;
 use ironlb_model::{Announcement, Asn, BgpPeer, DrainCause, Interface, IpFamily, Neighbor, Peering, SpeakerSummary};
 
 use super::*;
 use crate::random_faults::add_router;
-use crate::site::{edit_eip, interface, ip, put_service, router, service};
+use crate::site::{edit_eip, interface, ip, put_rollout, put_service, router, service};
 
 impl Lan {
     fn wait(&mut self, millis: u64) {
@@ -117,6 +117,49 @@ fn in_an_upgrade_the_node_still_reports_that_it_forwards_while_the_new_rules_are
     assert_eq!(lan.decision_of_n0().report.shared.forwards, [IpFamily::V4].into());
 }
 
+#[test]
+fn a_speaker_that_is_terminated_during_a_hand_over_exits() {
+    let mut lan = started(1, &site(1, 1));
+
+    lan.tell_n0(Input::LockAsked);
+    lan.tell_n0(Input::Terminate);
+    lan.wait(100);
+
+    assert!(lan.speakers[0].has_exited);
+}
+
+#[test]
+fn a_node_does_not_defend_the_vip_of_another_node() {
+    let mut site = site(2, 1);
+    edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Annotation));
+    let mut lan = started(2, &site);
+
+    lan.tell_n0(Input::Claimed { interface: &eth0(), vip: vip(0), source: OTHER_HOST });
+    lan.wait(100);
+
+    assert_eq!(lan.defenses, 0);
+}
+
+#[test]
+fn a_node_leaves_a_vip_to_its_serving_owner_while_kube_proxy_is_not_ready() {
+    let mut site = site(2, 1);
+    edit_service(&mut site, "s0", |service| {
+        (service.traffic_policy, service.health_check_node_port) = (TrafficPolicy::Local, Some(30_000));
+    });
+    put_endpoints(&mut site, "s0", &[1]);
+    let mut lan = started(2, &site);
+    lan.wait(2000);
+    put_rollout(&mut site, "default/s0", &[0], &[1]);
+    lan.show(&site);
+    lan.wait(100);
+
+    let proxy_answers = lan.decision_of_n0().step.probes.iter().map(|probe| (*probe, ProxyAnswer::NotYet)).collect();
+    lan.tell_n0(Input::Facts(LocalFacts { proxy_answers, ..LocalFacts::default() }));
+    lan.wait(10_000);
+
+    assert_eq!(lan.answering(vip(0)), [1].into());
+}
+
 /// Otherwise the next speaker would answer for the vips of this LAN on another one.
 #[test]
 fn the_last_report_keeps_a_lan_without_a_carrier() {
@@ -165,6 +208,35 @@ fn a_node_with_the_exclude_label_waits_four_seconds_for_its_path_check() {
 
     lan.wait(200);
     assert_eq!(lan.answering(vip(0)), [1].into());
+}
+
+#[test]
+fn a_second_request_neither_ends_nor_extends_the_wait_for_the_path_check() {
+    let mut site = site(2, 1);
+    let mut lan = with_pending_path_checks(&site);
+    edit_node(&mut site, 0, |node| node.excluded = true);
+    lan.show(&site);
+    lan.wait(1000);
+
+    edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Annotation));
+    lan.show(&site);
+    lan.wait(2900);
+    assert_eq!(lan.answering(vip(0)), [0].into());
+
+    lan.wait(200);
+    assert_eq!(lan.answering(vip(0)), [1].into());
+}
+
+#[test]
+fn a_node_that_asks_for_a_vip_gets_a_path_check() {
+    let mut site = site(2, 1);
+    let mut lan = with_pending_path_checks(&site);
+
+    edit_node(&mut site, 1, |node| node.takes = [vip(0)].into());
+    lan.show(&site);
+    lan.wait(100);
+
+    assert!(lan.decision_of_n0().move_requests.contains_key(&node_name(1)));
 }
 
 #[test]
