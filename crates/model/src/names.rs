@@ -88,3 +88,16 @@ impl fmt::Display for ServiceId {
         write!(f, "{}/{}", self.namespace, self.name)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_id_needs_a_namespace_and_a_name() {
+        assert_eq!(ServiceId::parse("shop/web"), Some(ServiceId::new("shop", "web")));
+        for text in ["web", "/web", "shop/", "shop/web/http"] {
+            assert_eq!(ServiceId::parse(text), None, "{text}");
+        }
+    }
+}

@@ -489,3 +489,31 @@ impl Service {
         self.condition(ADDRESS_ASSIGNED).is_some_and(|condition| condition.status == ConditionStatus::True)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::service;
+
+    /// The controller ignores the changes of an internal Service.
+    #[test]
+    fn former_load_balancer_is_not_internal_until_the_controller_has_cleaned_it_up() {
+        let clean = || Service { is_load_balancer: false, ..service(&[]) };
+        let assigned = Condition {
+            kind: ADDRESS_ASSIGNED.into(),
+            status: ConditionStatus::True,
+            reason: "Assigned".into(),
+            message: String::new(),
+        };
+
+        assert!(clean().is_internal());
+        for (left, service) in [
+            ("record", Service { record: Record::of([[192, 0, 2, 1].into()]), ..clean() }),
+            ("condition", Service { conditions: vec![assigned], ..clean() }),
+            ("label", Service { eip_label: Some("a".into()), ..clean() }),
+            ("finalizer", Service { has_openelb_finalizer: true, ..clean() }),
+        ] {
+            assert!(!service.is_internal(), "{left}");
+        }
+    }
+}

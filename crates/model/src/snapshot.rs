@@ -221,10 +221,15 @@ mod tests {
         let eth0 = ReportedInterface { name: "eth0".into(), alternative_names: Vec::new(), up: true, prefixes };
         let was_on_node = false;
 
-        let of_controller = snapshot_of(node(), SpeakerReport { interfaces: vec![eth0], ..SpeakerReport::default() });
-        let of_speaker = of_controller.clone().map_reports(|report| SpeakerSummary::from(report));
+        for (name, report) in [
+            ("listed interface", SpeakerReport { interfaces: vec![eth0], ..SpeakerReport::default() }),
+            ("other interface", SpeakerReport { other_addresses: vec![vip], ..SpeakerReport::default() }),
+        ] {
+            let of_controller = snapshot_of(node(), report);
+            let of_speaker = of_controller.clone().map_reports(|report| SpeakerSummary::from(report));
 
-        assert_eq!(of_controller.node_with(vip, Some(&eip), was_on_node), Some(&node()));
-        assert_eq!(of_speaker.node_with(vip, Some(&eip), was_on_node), Some(&node()));
+            assert_eq!(of_controller.node_with(vip, Some(&eip), was_on_node), Some(&node()), "{name}");
+            assert_eq!(of_speaker.node_with(vip, Some(&eip), was_on_node), Some(&node()), "{name}");
+        }
     }
 }

@@ -269,4 +269,15 @@ mod tests {
         assert!(!always.are_local());
         assert!(!always.any_local());
     }
+
+    #[test]
+    fn drained_node_leaves_its_routes_only_to_a_working_node() {
+        let healthy = NodeRank { preference: Preference::Healthy, drain: None };
+        let drained = NodeRank { drain: Some(DrainCause::Annotation), ..healthy };
+        let disconnected = NodeRank { preference: Preference::Disconnected, ..healthy };
+
+        assert!(drained.gives_way_to(healthy));
+        assert!(!drained.gives_way_to(drained));
+        assert!(!drained.gives_way_to(disconnected));
+    }
 }
