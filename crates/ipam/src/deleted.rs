@@ -162,6 +162,16 @@ mod tests {
     }
 
     #[test]
+    fn former_address_is_skipped_if_the_eip_avoids_it_as_buggy() {
+        let after = snapshot(&[pool("10.0.0.0/24").with(|e| e.avoid_buggy_ips = true)], &[service("n/web")]);
+        let former = [((service("n/web").id, IpFamily::V4), ip("10.0.0.255"))].into();
+
+        let plan = plan(&after, &Overlay { former, ..Overlay::default() });
+
+        assert_eq!(vips(&plan, "n/web"), [ip("10.0.0.1")]);
+    }
+
+    #[test]
     fn search_takes_the_address_after_untried_ones_and_before_failed_ones() {
         struct Row {
             name: &'static str,
@@ -181,16 +191,22 @@ mod tests {
             Row { service: service("m/new").requested(&["10.0.0.3"]), ..row("requested", vec![wide()], "10.0.0.3") },
             Row { failed: &["10.0.0.4"], ..row("one is untried", vec![pool("10.0.0.3-10.0.0.5")], "10.0.0.5") },
             Row { failed: &["10.0.0.2"], ..row("the other has failed", vec![pool("10.0.0.2-10.0.0.3")], "10.0.0.3") },
+            Row {
+                service: service("n/web"),
+                failed: &["10.0.0.3"],
+                ..row("the former address has failed", vec![pool("10.0.0.3-10.0.0.4")], "10.0.0.4")
+            },
         ];
 
         for Row { name, eips, service, failed, at, want } in rows {
+            let id = service.id.to_string();
             let tries =
                 [((service.id.clone(), IpFamily::V4), Tries { failed: ips(failed), ..Tries::default() })].into();
             let after = snapshot(&eips, &[service]);
 
             let plan = plan(&after, &Overlay { tries, ..overlay(&after, at) });
 
-            assert_eq!(vips(&plan, "m/new"), [ip(want)], "{name}");
+            assert_eq!(vips(&plan, &id), [ip(want)], "{name}");
         }
     }
 

@@ -316,7 +316,7 @@ fn blocking_external_ips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(
         if let Some(quota) = eip.addresses_per_namespace {
             let blocked = by_namespace.entry((index, namespace)).or_default();
             let has_room = u64::try_from(blocked.len()).is_ok_and(|count| count < quota);
-            if !has_room || blocked.contains(&address) {
+            if !has_room {
                 continue;
             }
             blocked.insert(address);

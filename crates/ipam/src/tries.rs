@@ -81,3 +81,50 @@ fn is_announced(service: &Service, family: IpFamily, snapshot: &Snapshot) -> boo
         .values()
         .any(|report| report.owned.contains_key(&address) || report.bgp.advertised.contains(&address))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::*;
+    use crate::{Overlay, plan, reported_conflicts};
+
+    const SECOND: &str = "10.0.0.2";
+
+    #[test]
+    fn failures_are_forgotten_when_the_next_address_is_announced_or_the_service_is_recreated() {
+        struct Row {
+            name: &'static str,
+            change: fn(&mut Snapshot),
+            is_forgotten: bool,
+        }
+        fn advertise(site: &mut Snapshot) {
+            Arc::make_mut(site.speakers.values_mut().next().unwrap()).bgp.advertised.insert(ip(SECOND));
+        }
+        fn recreate(site: &mut Snapshot) {
+            Arc::make_mut(site.services.values_mut().next().unwrap()).uid = "another".to_owned();
+        }
+
+        for Row { name, change, is_forgotten } in [
+            Row { name: "not announced", change: |_| {}, is_forgotten: false },
+            Row {
+                name: "Layer 2",
+                change: |site| add_speaker(site, "n1", &[(SECOND, "eth0")], &[]),
+                is_forgotten: true,
+            },
+            Row { name: "BGP", change: advertise, is_forgotten: true },
+            Row { name: "recreated", change: recreate, is_forgotten: true },
+        ] {
+            let failing = service("n/s").holds(&["10.0.0.1"]).with(mark_unannounced);
+            let mut site = snapshot(&[eip("a", "10.0.0.1-10.0.0.2")], &[failing]);
+            report_conflicts(&mut site, "n1", &[("10.0.0.1", 0xee, 0)]);
+            let overlay = Overlay { conflicts: reported_conflicts(&site), ..Overlay::default() };
+            let mut memory = TryMemory::default();
+            memory.count_failures(&plan(&site, &overlay), seconds(0));
+            site.services.insert(service("n/s").id, service("n/s").holds(&[SECOND]).into());
+
+            change(&mut site);
+
+            assert_eq!(memory.observe(&site, seconds(1)).is_empty(), is_forgotten, "{name}");
+        }
+    }
+}

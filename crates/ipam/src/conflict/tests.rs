@@ -111,6 +111,22 @@ fn a_full_list_ends_no_conflict_on_the_address_of_a_service() {
 }
 
 #[test]
+fn expired_claim_of_one_node_does_not_end_the_claim_that_another_node_has_dropped() {
+    let addresses: Vec<String> = (1..=MAX_CONFLICTS + 1).map(|n| format!("10.0.0.{n}")).collect();
+    let all: Vec<_> = addresses.iter().map(|address| (address.as_str(), 0xee, 7)).collect();
+    let mut snapshot = snapshot(&[eip("a", "10.0.0.0/24")], &[service("n/s").holds(&["10.0.0.1"])]);
+    let mut conflicts = ConflictMemory::default();
+    for (node, at) in [("n1", 0), ("n2", 50)] {
+        report_conflicts(&mut snapshot, node, &all[..MAX_CONFLICTS]);
+        conflicts.observe(&snapshot, LIFETIME, seconds(at));
+    }
+
+    report_conflicts(&mut snapshot, "n2", &all[1..]);
+
+    assert!(conflicts.observe(&snapshot, LIFETIME, seconds(61)).contains_key(&ip("10.0.0.1")));
+}
+
+#[test]
 fn only_hosts_outside_the_cluster_cause_conflicts() {
     let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[]);
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 1, 5), ("10.0.0.2", 2, 5), ("10.0.0.3", 3, 5)]);

@@ -1,6 +1,6 @@
 //! A row for each rule about `spec.externalIPs`.
 
-use ironlb_model::{Service, ServiceId};
+use ironlb_model::{FamilyPolicy, Service, ServiceId};
 
 use crate::testing::*;
 use crate::{Overlay, Plan, plan};
@@ -45,6 +45,16 @@ fn entry_blocks_only_an_address_that_its_namespace_could_get() {
     }
 
     assert_eq!(wrong, []);
+}
+
+#[test]
+fn entry_with_a_vip_leaves_the_quota_to_the_next_entry() {
+    let pool = eip("a", "10.0.0.1-10.0.0.4").quota(1);
+    let holder = service("m/holder").holds(&["10.0.0.1"]);
+
+    let plan = planned(&snapshot(&[pool], &[holder, internal("tenant/x", &["10.0.0.1", "10.0.0.2"]), service("n/s")]));
+
+    assert_eq!(vips(&plan, "n/s"), ips(&["10.0.0.3"]));
 }
 
 #[test]
@@ -108,6 +118,15 @@ fn free_entry_is_a_request_only_for_the_first_address() {
             unannounced,
         ),
         ("another Service lists it", pool(), s(), internal("m/x", &["10.0.0.3"]), "10.0.0.1", unannounced),
+        ("a later Service lists it", pool(), s(), internal("z/x", &["10.0.0.3"]), "10.0.0.1", unannounced),
+        (
+            "an address from OpenELB that is taken",
+            pool().used(&[("10.0.0.2", "n/s")]),
+            s(),
+            service("n/x").holds(&["10.0.0.2"]),
+            "10.0.0.1",
+            unannounced,
+        ),
         ("excluded", pool().exclude("10.0.0.3"), s(), idle(), "10.0.0.1", unannounced),
         ("reserved", pool().reserve("10.0.0.3", for_service("n/x")), s(), idle(), "10.0.0.1", unannounced),
         ("source ranges", pool(), ranges(s()), idle(), "10.0.0.1", unrestricted),
@@ -126,6 +145,31 @@ fn free_entry_is_a_request_only_for_the_first_address() {
         assert_eq!(vips(&plan, "n/s"), ips(&[vip]), "{what}");
         assert_eq!(reasons(&plan, "n/s"), want, "{what}");
     }
+}
+
+#[test]
+fn entry_is_no_request_if_the_other_family_has_an_address() {
+    let s = || lists("n/s", &["fd00::3"]).dual(FamilyPolicy::RequireDualStack);
+    for (what, service) in [
+        ("held", s().holds(&["10.0.0.2"])),
+        ("remembered", s().with(|s| s.record = record(&["10.0.0.2"]))),
+        ("requested", s().requested(&["10.0.0.2"])),
+    ] {
+        let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.4, fd00::1-fd00::4")], &[service]));
+
+        assert_eq!(vips(&plan, "n/s"), ips(&["10.0.0.2", "fd00::1"]), "{what}");
+    }
+}
+
+#[test]
+fn entry_does_not_choose_among_the_addresses_of_a_sharing_key() {
+    let holder = |id, address| service(id).key("k").holds(&[address]);
+    let lister = lists("n/s", &["10.0.0.3"]).key("k").ports(&[443]);
+    let services = [holder("n/a", "10.0.0.2"), holder("n/b", "10.0.0.3"), lister];
+
+    let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.4")], &services));
+
+    assert_eq!(vips(&plan, "n/s"), ips(&["10.0.0.2"]));
 }
 
 #[test]

@@ -144,6 +144,11 @@ fn address_that_only_seems_to_be_in_use_is_allocated() {
     // may be a vip.
     assert_eq!(given(&two_nodes(&[pool("10.244.1.0")], &[service("n/s")])), ips(&["10.244.1.0"]));
 
+    // RFC 3021: a /31 has no broadcast address.
+    let mut link = snapshot(&[pool("10.0.0.7")], &[service("n/s")]);
+    add_node(&mut link, "n1", "10.0.0.6", &[("eth0", &["10.0.0.6/31"])]);
+    assert_eq!(given(&link), ips(&["10.0.0.7"]));
+
     // Some users write an address of the pool itself into `can_reach`.
     let own = pool("10.0.0.7").with(|e| e.interface = InterfaceChoice::CanReach(ip("10.0.0.7")));
     assert_eq!(given(&snapshot(&[own], &[service("n/s")])), ips(&["10.0.0.7"]));

@@ -242,6 +242,11 @@ fn restored_service_does_not_wait_for_an_address_that_it_has_no_claim_to() {
         ("taken", disabled(), vec![restored(), service("n/holder").holds(&["10.0.0.1"])]),
         ("another Eip is named", disabled(), vec![restored().eip("old,new")]),
         ("another address is requested", disabled(), vec![restored().requested(&["10.0.1.1"])]),
+        (
+            "only OpenELB lists it, outside the range",
+            eip("old", "fd00::1").used(&[("10.0.0.1", "n/s")]),
+            vec![service("n/s")],
+        ),
         ("excluded", eip("old", "10.0.0.1").exclude("10.0.0.1"), vec![restored()]),
     ] {
         let plan = planned(&snapshot(&[old, eip("new", "10.0.1.1")], &services));
@@ -301,6 +306,15 @@ fn leaving_service_releases_only_addresses_from_ironlb() {
             "OpenELB gave it",
             service("n/s").holds(&["10.0.0.1"]).with(|s| {
                 s.opt_in = OptIn::Other;
+                s.has_openelb_finalizer = true;
+            }),
+            VerdictKind::Release,
+            ips(&["10.0.0.1"]),
+        ),
+        (
+            "OpenELB gave it, and its type was changed",
+            service("n/s").holds(&["10.0.0.1"]).with(|s| {
+                s.is_load_balancer = false;
                 s.has_openelb_finalizer = true;
             }),
             VerdictKind::Release,
@@ -506,14 +520,37 @@ fn class_of_another_load_balancer_is_taken_over_only_after_its_removal() {
         ("metallb", Some(Product::Cilium), ""),
         ("metallb", None, ""),
         ("mine", Some(Product::MetalLb), ""),
+        ("ironlb.io/ironlb", Some(Product::MetalLb), ""),
     ] {
         let held = service("n/s").holds(&["10.0.0.5"]).with(|s| s.load_balancer_class = Some(class.to_owned()));
         let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[held]);
-        snapshot.settings.load_balancer_class = "mine,metallb,io.cilium/l2-announcer".to_owned();
+        snapshot.settings.load_balancer_class = "mine,metallb,io.cilium/l2-announcer,ironlb.io/ironlb".to_owned();
         let other = other.map(|product| OtherLoadBalancer { product, object: String::new(), serves_classless: false });
         snapshot.other_load_balancers.extend(other);
         assert_eq!(reasons(&planned(&snapshot), "n/s").concat(), reason, "{class}");
     }
+}
+
+#[test]
+fn metallb_without_a_class_blocks_no_class_of_ironlb() {
+    let new = service("n/s").with(|s| s.load_balancer_class = Some("second".to_owned()));
+    let mut snapshot = snapshot(&[eip("a", "10.0.0.1")], &[new]);
+    snapshot.settings.load_balancer_class = "first,second".to_owned();
+    let metallb = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };
+    snapshot.other_load_balancers.push(metallb);
+
+    assert_eq!(vips(&planned(&snapshot), "n/s"), ips(&["10.0.0.1"]));
+}
+
+#[test]
+fn record_has_eight_addresses_of_another_load_balancer_at_most() {
+    let nine = (1..=9).map(|last| IngressAddress::Ip([10, 0, 0, last].into()));
+    let served = service("n/s").with(|s| s.ingress = nine.collect());
+    let mut snapshot = snapshot(&[], std::slice::from_ref(&served));
+    let metallb = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };
+    snapshot.other_load_balancers.push(metallb);
+
+    assert_eq!(only_verdict(&snapshot).record(&served).inherited.len(), 8);
 }
 
 #[test]

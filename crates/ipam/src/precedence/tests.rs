@@ -252,6 +252,7 @@ fn protocol_annotation_of_openelb_0_5_selects_an_eip() {
     assert_eq!(given(&eips, wants(Some(Announcement::Bgp))), "10.0.1.0");
     assert_eq!(given(&eips, wants(Some(Announcement::Vip))), "NoEipForProtocol");
     assert_eq!(given(&eips, wants(None)), "10.0.1.0");
+    assert_eq!(given(&[eip("layer2", "10.0.3.1")], wants(Some(Announcement::Bgp))), "NoEipForProtocol");
 
     let both = [eip("both", "10.0.5.1").with(|e| e.bgp_enabled = Some(true))];
     for protocol in [Announcement::Layer2, Announcement::Bgp] {

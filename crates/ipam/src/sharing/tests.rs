@@ -148,6 +148,16 @@ fn later_holder_loses_the_address_after_a_race_of_two_leaders() {
 }
 
 #[test]
+fn later_holder_keeps_the_address_if_the_first_one_is_being_deleted() {
+    let held = |id: &str, at| with_reason(service(id).holds(&["10.0.0.1"]), "Assigned", at);
+    let services = [held("n/first", 5).with(|s| s.deleting = true), held("n/later", 9)];
+
+    let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &services));
+
+    assert_eq!(vips(&plan, "n/later"), ips(&["10.0.0.1"]));
+}
+
+#[test]
 fn service_with_a_foreign_status_loses_the_address_to_its_holder() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let given = |id: &str| with_reason(service(id).created(5).holds(&["10.0.0.1"]), "Assigned", 5);
