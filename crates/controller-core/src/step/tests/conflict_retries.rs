@@ -214,6 +214,17 @@ fn failure_in_another_eip_neither_ends_nor_restarts_the_pause() {
 }
 
 #[test]
+fn after_an_early_pause_a_new_eip_gets_only_one_try() {
+    let mut site = Site::new("10.0.0.1", &[service("n/a")], |_| true);
+    site.run(MINUTE);
+
+    site.add_eip(eip("b", "10.1.0.1-10.1.0.9").default_eip());
+    site.run(3 * MINUTE);
+
+    assert_eq!(site.failures, [0, 1]);
+}
+
+#[test]
 fn after_the_pause_an_untried_address_of_any_eip_comes_before_a_failed_one() {
     let only_address = eip("a", "10.0.0.1").default_eip();
     for first in [only_address.clone(), only_address.reserve("10.0.0.1", for_service("n/a"))] {
@@ -227,6 +238,17 @@ fn after_the_pause_an_untried_address_of_any_eip_comes_before_a_failed_one() {
         assert_eq!(site.failures, [0, 1]);
         assert_eq!(site.addresses("n/a"), ips(&["10.1.0.2"]));
     }
+}
+
+#[test]
+fn pause_also_applies_to_a_reservation() {
+    let range = "10.0.0.1-10.0.0.40";
+    let mut site = Site::new(range, &[service("n/a")], |_| true);
+    site.add_eip(eip("a", range).reserve(range, for_service("n/a")));
+
+    site.run(10 * MINUTE);
+
+    assert_eq!(site.failures, [0, 0, 0, 0, 0, 0, 0, 0, 5]);
 }
 
 #[test]

@@ -69,6 +69,11 @@ impl Site {
         self.0.eips.insert(name.into(), Arc::new(eip(name, range)));
     }
 
+    fn add_issue(&mut self, eip: &str, reason: IssueReason) {
+        let object = ObjectRef::Eip(eip.into());
+        self.0.issues.push(Issue { object, field: String::new(), reason, message: String::new() });
+    }
+
     fn eip(&mut self) -> &mut Eip {
         Arc::make_mut(self.0.eips.get_mut(&"pool".into()).unwrap())
     }
@@ -103,13 +108,15 @@ type Change = fn(&mut Site);
 
 #[test]
 fn corrected_range_moves_services_together_with_an_event() {
-    let rows: [(&str, Change); 6] = [
+    let rows: [(&str, Change); 8] = [
         ("nothing else", |_| {}),
         ("the Eip does not list the address yet", |site| site.eip().status.used.clear()),
         ("kubectl replace", |site| remove_marks(site.service("a"))),
         ("one address is enough", |site| site.set_range(NEW)),
         ("a quota of one", |site| site.eip().addresses_per_namespace = Some(1)),
         ("another Eip comes first", |site| site.add_eip("better", "10.0.0.50")),
+        ("another Eip is invalid", |site| site.add_issue("other", IssueReason::InvalidField)),
+        ("an ignored field", |site| site.add_issue("pool", IssueReason::Ignored)),
     ];
     for (name, change) in rows {
         let mut site = Site::corrected();
@@ -130,14 +137,9 @@ fn any_doubt_keeps_the_address_also_after_it_has_ended() {
         let interfaces = &mut site.report("n1").interfaces;
         *interfaces = vec![interfaces[0].clone(); SpeakerReport::MAX_INTERFACES];
     }
-    fn invalid_field(site: &mut Site) {
-        let object = ObjectRef::Eip("pool".into());
-        site.0.issues.push(Issue {
-            object,
-            field: String::new(),
-            reason: IssueReason::InvalidField,
-            message: String::new(),
-        });
+    fn only_label_names_the_eip(site: &mut Site) {
+        site.eip().status.used.clear();
+        site.eip().status.first_ip = Some("192.0.2.15".to_owned());
     }
     fn truncated_subnets(site: &mut Site) {
         let further = (1..).map(|number| format!("10.0.{number}.1/24").parse::<Prefix>().unwrap());
@@ -152,7 +154,7 @@ fn any_doubt_keeps_the_address_also_after_it_has_ended() {
         let (source, _) = Request::Addresses.annotations().next().unwrap();
         site.service("b").details.get_or_insert_default().ignored = Some((source, [ip("10.0.0.15")].into()));
     }
-    let rows: [(&str, Change); 28] = [
+    let rows: [(&str, Change); 29] = [
         ("one sharer lists the address", |site| site.service("b").external_ips = ips(&[OLD])),
         ("one sharer requests the address", |site| site.service("b").requested = ips(&[OLD])),
         ("one sharer has a request that fails", |site| site.service("b").requested = ips(&["203.0.113.1"])),
@@ -167,7 +169,8 @@ fn any_doubt_keeps_the_address_also_after_it_has_ended() {
         ("a gateway", |site| site.eip().gateways = ips(&["10.0.0.254"])),
         ("an interface", |site| site.eip().interface = InterfaceChoice::Named("eth0".into())),
         ("a list of interfaces", |site| site.eip().interfaces = vec!["eth0".into()]),
-        ("an invalid Eip", invalid_field),
+        ("an invalid Eip", |site| site.add_issue("pool", IssueReason::InvalidField)),
+        ("the Eip never had the address", only_label_names_the_eip),
         ("a disabled Eip", |site| site.eip().disabled = true),
         ("an Eip that is being deleted", |site| site.eip().deleting = true),
         ("an Eip that was created again", |site| site.add_eip("pool", RIGHT)),
@@ -259,6 +262,38 @@ fn move_that_is_due_waits_for_a_write_in_flight() {
 
     assert_eq!(vips(&plan(&site.0, &due), "n/b"), [ip(NEW)]);
     assert_eq!(vips(&plan(&site.0, &in_flight), "n/b"), [ip(OLD)]);
+}
+
+#[test]
+fn sharer_follows_a_move_in_flight() {
+    let written = [(ServiceId::new("n", "a"), ips(&[NEW]))].into();
+
+    let plan = plan(&Site::corrected().0, &Overlay { settled: [ip(OLD)].into(), written, ..Overlay::default() });
+
+    assert_eq!(vips(&plan, "n/b"), [ip(NEW)]);
+}
+
+#[test]
+fn service_with_two_addresses_of_a_family_stays() {
+    let both = [OLD, "192.0.2.11"];
+    let mut site = Site::new(WRONG, &[service("n/a").holds(&both)]);
+
+    site.set_range(RIGHT);
+    site.reconcile();
+
+    assert_eq!(site.addresses(), both);
+}
+
+#[test]
+fn service_that_names_the_eip_during_the_correction_gets_only_one_address() {
+    let mut site = Site::new(WRONG, &[service("n/a")]);
+    site.set_range(RIGHT);
+    site.eip().status.used.clear();
+    site.service("a").wanted_eip = Some("pool".into());
+
+    let plan = plan(&site.0, &Overlay { settled: [ip(OLD)].into(), ..Overlay::default() });
+
+    assert_eq!(vips(&plan, "n/a"), [ip(NEW)]);
 }
 
 #[test]

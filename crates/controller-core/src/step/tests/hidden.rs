@@ -203,6 +203,17 @@ fn cleared_addresses_come_back_as_they_were_while_a_selector_is_invalid() {
 }
 
 #[test]
+fn address_from_a_backup_is_hidden_while_a_selector_is_invalid() {
+    let restored = service("n/s").with(|s| s.record = record(&[FIRST]));
+    let mut site = snapshot(&[pool("a", RANGE, AnnouncedServices::Unreadable)], &[restored]);
+
+    run_controller(&mut site);
+
+    assert_eq!(addresses_of_speaker(&site), ips(&[]));
+    assert_eq!(announced(&site, "n/s").reason, Reason::AddressHidden);
+}
+
+#[test]
 fn sharer_whose_write_is_in_flight_leaves_the_address_hidden_while_a_selector_is_invalid() {
     let mut site = settled(&[service("n/first").requested(&[FIRST]).ports(&[80])]);
     edit_eip(&mut site, |eip| eip.announced_services = AnnouncedServices::Unreadable);

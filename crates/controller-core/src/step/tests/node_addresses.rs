@@ -130,6 +130,19 @@ fn vip_that_was_bound_on_a_node_is_free_at_once() {
 }
 
 #[test]
+fn address_that_came_back_to_a_node_as_a_vip_is_free_after_its_release() {
+    let mut cluster = TestCluster::new(eip("a", FLOATING).default_eip(), &[]);
+    cluster.remove_from_node(1000);
+    cluster.create(service("n/old").requested(&[FLOATING]), 1001);
+    add_node(&mut cluster.snapshot, "n1", "10.0.0.100", &[("eth0", &["10.0.0.100/24", "10.0.0.1/32"])]);
+    cluster.settle(1002);
+    cluster.delete_services(1003);
+    cluster.remove_from_node(1004);
+
+    assert_eq!(cluster.create(service("n/web"), 1005), ips(&[FLOATING]));
+}
+
+#[test]
 fn former_vip_that_stayed_on_a_node_is_skipped() {
     let holder = service("n/old").holds(&[FLOATING]).with(|s| s.record = record(&[FLOATING]));
     let mut cluster = TestCluster::new(pool(), &[holder]);

@@ -110,3 +110,58 @@ fn user_who_changes_the_type_back_and_forth_does_not_wait() {
         assert_eq!(the_service(&mut now).addresses().count(), usize::from(at % 2 == 1), "at {at}");
     }
 }
+
+#[test]
+fn recreated_service_does_not_wait_for_the_writes_to_its_predecessor() {
+    let (mut now, mut memory) = served();
+    for at in 100..122 {
+        the_service(&mut now).ingress.clear();
+        settle(&mut now, &mut memory, seconds(at));
+    }
+    assert!(!the_service(&mut now).has_address());
+
+    let version = the_service(&mut now).version;
+    *the_service(&mut now) = Service { uid: "another".to_owned(), version, ..service("n/s") };
+    settle(&mut now, &mut memory, seconds(122));
+
+    assert!(the_service(&mut now).has_address());
+}
+
+#[test]
+fn record_and_finalizer_do_not_wait_for_the_report_of_the_next_owner() {
+    type Undo = fn(&mut Service);
+    let rows: [(&str, Undo); 2] = [("record", remove_marks), ("finalizer", |s| s.has_openelb_finalizer = true)];
+    for (what, undo) in rows {
+        let (mut now, mut memory) = served();
+        add_speaker(&mut now, "n1", &[("10.0.0.2", "eth0")], &[]);
+        settle(&mut now, &mut memory, seconds(20));
+
+        undo(the_service(&mut now));
+        add_speaker(&mut now, "n1", &[], &[]);
+        settle(&mut now, &mut memory, seconds(21));
+
+        assert_eq!(the_service(&mut now).record, record(&["10.0.0.2"]), "{what}");
+        assert!(!the_service(&mut now).has_openelb_finalizer, "{what}");
+    }
+}
+
+#[test]
+fn each_wrong_field_in_the_status_of_an_eip_is_corrected() {
+    type Undo = fn(&mut EipStatus);
+    let rows: [(&str, Undo); 5] = [
+        ("observedGeneration", |status| status.has_outdated_conditions = true),
+        ("firstIP", |status| status.first_ip = None),
+        ("lastIP", |status| status.last_ip = None),
+        ("v4", |status| status.v4 = false),
+        ("ready", |status| status.ready = false),
+    ];
+    for (field, undo) in rows {
+        let (mut now, mut memory) = served();
+        let correct = the_eip(&mut now).status.clone();
+
+        undo(&mut the_eip(&mut now).status);
+        settle(&mut now, &mut memory, seconds(20));
+
+        assert_eq!(the_eip(&mut now).status, correct, "{field}");
+    }
+}
