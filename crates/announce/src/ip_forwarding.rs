@@ -39,12 +39,15 @@ impl IpForwarding {
         }
 
         if vips(decided).any(IpAddr::is_ipv4) {
-            let paths = decided.ipv4_interfaces.iter().map(|name| format!("net/ipv4/conf/{name}/forwarding"));
-            let (off, on): (Vec<_>, Vec<_>) = paths.partition(|path| is_off(path));
-            // A node has no interface while its BGP sessions are down. That must not end the state.
-            let was_disabled = report.ip_forwarding_disabled.contains(&IpFamily::V4);
+            let path_of = |name| format!("net/ipv4/conf/{name}/forwarding");
+            let (mut off, on): (Vec<_>, Vec<_>) =
+                decided.ipv4_interfaces.iter().map(path_of).partition(|path| is_off(path));
+            // A node has no interface while its BGP sessions are down. That must not end the state, so each one counts.
+            if decided.ipv4_interfaces.is_empty() && report.ip_forwarding_disabled.contains(&IpFamily::V4) {
+                off = interfaces.by_name.keys().map(path_of).filter(|path| is_off(path)).collect();
+            }
             // `ip_forward` also covers the interfaces of the pods, which the replies need.
-            let needs_all = (!off.is_empty() || (was_disabled && on.is_empty())) && is_off(IP_FORWARD);
+            let needs_all = !off.is_empty() && is_off(IP_FORWARD);
             found.sysctls = if needs_all { vec![IP_FORWARD.to_owned()] } else { off };
             if !found.sysctls.is_empty() && on.is_empty() {
                 found.disabled.insert(IpFamily::V4);
@@ -65,7 +68,9 @@ fn vips(decided: &Announcements) -> impl Iterator<Item = &IpAddr> {
 /// A replacement for kube-proxy may bypass the kernel's forwarding, and can answer the same health check. A node
 /// forwards open connections only if it has read kube-proxy's mode.
 fn has_kube_proxy(report: &SpeakerReport, interfaces: &Interfaces) -> bool {
-    !report.forwards.is_empty() || (report.kube_proxy == Some(true) && other_proxy(interfaces).is_none())
+    // A kube-proxy that stops must not end the state.
+    let was_seen = report.kube_proxy == Some(true) || !report.ip_forwarding_disabled.is_empty();
+    !report.forwards.is_empty() || (was_seen && other_proxy(interfaces).is_none())
 }
 
 #[cfg(test)]
@@ -135,8 +140,17 @@ mod tests {
             Row {
                 name: "the sessions end",
                 change: lose_sessions,
-                off: &[IP_FORWARD],
+                off: &[IP_FORWARD, ETH0],
                 sysctls: &[IP_FORWARD],
+                ..broken
+            },
+            Row { name: "the sessions end, and only their interface is off", change: lose_sessions, ..broken },
+            Row {
+                name: "kube-proxy stops",
+                change: |decided, _| {
+                    decided.report.kube_proxy = Some(false);
+                    decided.report.ip_forwarding_disabled.insert(V4);
+                },
                 ..broken
             },
             Row { name: "forwarding returns without sessions", change: lose_sessions, off: &[], ..working },

@@ -45,8 +45,8 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     if !args.yes {
         if !moves.is_empty() {
             println!(
-                "\nNothing was moved. To move the addresses, check the new nodes with ironlb doctor, and add --yes. \
-                 Without connection draining, open connections to them are reset."
+                "\nNothing was moved. To move the addresses, add --yes. Without connection draining, open \
+                 connections to them are reset."
             );
         }
         return Ok(());

@@ -491,8 +491,7 @@ reasons! {
         RebalanceSuggested: Warning, "An address is not on its preferred node, or its node has the label \
              `node.kubernetes.io/exclude-from-external-load-balancers`, or one node answers for far more addresses \
              than the others.",
-            "First fix the other findings about nodes, because an address can move to any node. Then run `kubectl \
-             ironlb rebalance` to preview the moves, and add `--yes` to apply them.",
+            "Run `kubectl ironlb rebalance` to preview the moves, and add `--yes` to apply them.",
             "layer2.md#spread-the-addresses-again";
     }
     "The connection test of doctor" {
