@@ -133,7 +133,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
     for address in verdict.over_quota.iter().filter(|address| wanted.record.all().all(|kept| kept != **address)) {
         let message = format!(
             "did not restore address {address}, because the namespace has used up spec.quota of its Eip; raise the \
-             quota, and restore the Service again"
+             quota, delete the Service, and restore it again"
         );
         events.push(event(service, EventType::Warning, Reason::QuotaExceeded, message));
     }

@@ -485,7 +485,7 @@ fn conflict_names_the_address_and_the_host() {
     let head = "10.0.0.1 is claimed by 02:00:00:00:00:ee: give that host";
     assert!(said.starts_with(head), "{said}");
     assert!(
-        said.contains("it is not allocated to another Service until the host has been silent for some time"),
+        said.contains("ironlb chooses it for no other Service until the host has been silent for some time"),
         "{said}"
     );
 

@@ -235,7 +235,7 @@ fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &Address
     text.push_str("a Service that still has the address keeps it until you run the command in its condition, and ");
     text.push_str(match detection {
         ConflictDetection::Enforce => {
-            "it is not allocated to another Service until the host has been silent for some time (five minutes by \
+            "ironlb chooses it for no other Service until the host has been silent for some time (five minutes by \
              default)"
         }
         ConflictDetection::Warn | ConflictDetection::Disabled => {
