@@ -186,6 +186,8 @@ impl<'a> Allocation<'a> {
         let mut own = service.addresses().chain(service.record.all());
         need.requested == Some(address)
             && self.taken.is_free(address)
+            // The owner for an earlier Service would go on without a probe.
+            && !self.snapshot.has_owner(address)
             && own.all(|one| IpFamily::of(one) != need.family)
     }
 

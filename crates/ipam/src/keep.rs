@@ -492,7 +492,7 @@ fn is_used_by_other_host(service: &Service, address: IpAddr, view: &View<'_>) ->
     view.taken.is_in_conflict(address)
         && service.marks(address).is_unannounced
         && !service.asks_for(address)
-        && !view.snapshot.speakers.values().any(|report| report.owned.contains_key(&address))
+        && !view.snapshot.has_owner(address)
 }
 
 /// True if one of the Eips that the Service names has this address.

@@ -92,6 +92,14 @@ impl<K: Ord + Clone, V> DerefMut for SharedMap<K, V> {
     }
 }
 
+impl Snapshot {
+    /// True if a report lists this vip among those that its node answers for in Layer 2.
+    #[must_use]
+    pub fn has_owner(&self, vip: IpAddr) -> bool {
+        self.speakers.values().any(|report| report.owned.contains_key(&vip))
+    }
+}
+
 impl<R> Snapshot<R> {
     /// The same objects, with each report converted.
     #[must_use]

@@ -187,6 +187,16 @@ fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
 }
 
 #[test]
+fn request_for_a_claimed_address_waits_while_a_node_answers_for_its_last_holder() {
+    let mut site = snapshot(&[two(ConflictDetection::Enforce)], &[service("n/b").requested(&["10.0.0.1"])]);
+    add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &[]);
+
+    let plan = plan(&site, &claimed(&["10.0.0.1"]));
+
+    assert_eq!(reasons(&plan, "n/b"), ["InConflict"]);
+}
+
+#[test]
 fn only_an_address_that_was_never_announced_is_replaced() {
     use ConflictDetection::{Enforce, Warn};
     let new = || service("n/b").holds(&["10.0.0.1"]).with(mark_unannounced);

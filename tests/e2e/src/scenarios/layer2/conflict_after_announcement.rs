@@ -21,7 +21,7 @@ use crate::runner::Scenario;
 /// The host claims the vip while a Service has it, continues after the Service is deleted, and then stops.
 pub const SCENARIO: Scenario = Scenario {
     name: "address-in-conflict",
-    shows: "the Eip reports a host outside the cluster that claims a vip once, with its MAC address and the node that heard it; the Service keeps the vip, and no other Service gets it until the host stops",
+    shows: "the Eip reports a host outside the cluster that claims a vip once, with its MAC address and the node that heard it; the Service keeps the vip, and no node announces it for the next Service until the host stops",
     first_address: 133,
     run: |ns| Box::pin(run(ns)),
 };
@@ -62,20 +62,27 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     // reason.
     let requesting = from("requests").requests(&vip.to_string()).port("TCP", 443);
     let refused = requesting.clone().waits("AddressConflict", &[&mac.to_string(), node.name()]);
-    row::apply_and_check(ns, &[refused.clone(), from("comes").gets(&other)]).await?;
+    row::apply_and_check(ns, &[refused, from("comes").gets(&other)]).await?;
     row::check(ns, &[holder.has(&vip.to_string(), "AddressConflict", &[&mac.to_string(), "kubectl"])]).await?;
     owner::stays_with(cluster, vip, node).await?;
 
-    // The vip is free, but no Service gets it while the claim counts.
+    // The Service that requests the vip gets it, but the nodes withhold it while the host has it. The kernel of
+    // the host answers their probes, because this busy process could send a claim too late.
+    let (host, address) = (cluster.site.netns(ASKER), format!("{vip}/32"));
+    host.exec(&["ip", "address", "add", &address, "dev", NIC]).await?;
     ns.kubectl(&["delete", "service", "holder"]).await?;
-    row::apply_and_check(
-        ns,
-        &[refused, from("late").waits("NoFreeAddress", &["2 of 2", "used by a host outside the cluster"])],
-    )
+    row::check(ns, &[requesting.clone().has(&vip.to_string(), "AddressConflict", &[&mac.to_string()])]).await?;
+    wait_for(PATIENCE, "a node to withhold the vip", || async {
+        let announced = ns.condition("requests", condition::ANNOUNCED, "False").await?;
+        ensure!(announced.reason == "AddressConflict", "{announced:?}");
+        Ok(Some(()))
+    })
     .await?;
     hosts.shutdown().await;
+    host.exec(&["ip", "address", "delete", &address, "dev", NIC]).await?;
     conflict(ns, false).await?;
     row::check(ns, &[requesting.gets(&vip.to_string())]).await?;
+    owner::of(cluster, vip).await?;
     is_reported_once(ns, vip).await
 }
 
