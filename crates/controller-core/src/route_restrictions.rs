@@ -31,13 +31,18 @@ impl RouteRestrictions {
         let is_vip = |address: &IpAddr| verdict.vips.iter().any(|vip| vip.address == *address);
         let unserved = service.addresses().filter(|address| !is_vip(address) && !verdict.released.contains(address));
         let unserved = unserved.map(|address| {
-            let mut marks = service.marks(address);
-            marks.is_unserved |= !verdict.vips.is_empty();
-            (address, None, marks)
+            let before = service.marks(address);
+            let is_unserved = before.is_unserved || !verdict.vips.is_empty();
+            (address, None, Marks { is_unserved, is_without_eip: false, ..before })
         });
         let vips = verdict.vips.iter().map(|vip| {
             let is_unannounced = unannounced.contains(&vip.address);
-            let marks = Marks { is_hidden: vip.is_hidden, is_unannounced, is_unserved: false };
+            let marks = Marks {
+                is_hidden: vip.is_hidden,
+                is_unannounced,
+                is_unserved: false,
+                is_without_eip: vip.eip.is_none(),
+            };
             (vip.address, vip.eip.as_ref(), marks)
         });
 
@@ -51,10 +56,10 @@ impl RouteRestrictions {
             entries.extend(marks.entry(address, restrictions));
         }
 
-        let lacks_eip = verdict.vips.iter().any(|vip| vip.eip.is_none());
-        if entries.is_empty() && !lacks_eip {
+        if entries.is_empty() {
             return None;
         }
+        let lacks_eip = verdict.vips.iter().any(|vip| vip.eip.is_none());
         let reason = if lacks_eip { Reason::AddressNotInEip } else { Reason::CopiedFromEip };
         // The usual constructor cuts a long message, which would remove the restrictions of the second address.
         Some(Condition {
@@ -133,7 +138,10 @@ mod tests {
 
         let after = written(&before, &[pool(V4, &[route(&["c"], &[NO_EXPORT])])]);
 
-        assert_eq!(after.conditions[0].message, "10.0.0.1 peers=c communities=65535:65281; fd00::1 peers=b");
+        assert_eq!(
+            after.conditions[0].message,
+            "10.0.0.1 peers=c communities=65535:65281; fd00::1 withoutEip=true peers=b"
+        );
     }
 
     #[test]

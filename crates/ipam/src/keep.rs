@@ -445,17 +445,14 @@ pub(crate) fn refusal_if_served_by_other(service: &Service, snapshot: &Snapshot)
 /// and no other load balancer can have written it.
 #[must_use]
 pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &AllocatablePools<'_>) -> bool {
-    if service.was_allocated(address) {
+    if service.was_allocated(address) || service.marks(address).is_without_eip {
         return true;
     }
     if snapshot.also_served_by(service).is_some() || pools.user(address).is_some() {
         return false;
     }
 
-    let Some(index) = pools.eip_of(address, &service.id) else {
-        // The speakers still announce it, if an old manifest has replaced the record after the Eip was deleted.
-        return service.shows_address_without_eip() && service.vips(&snapshot.settings).any(|vip| vip == address);
-    };
+    let Some(index) = pools.eip_of(address, &service.id) else { return false };
     let eip = pools.eip(index);
     // The status of an Eip also lists allocated addresses that the spec no longer has.
     eip.pool.contains(address) || !eip.spans(address)

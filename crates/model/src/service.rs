@@ -276,14 +276,10 @@ impl Service {
         // Without a record, a user or a GitOps tool may have changed the annotation. An announced address stays
         // announced until the controller has corrected the annotation.
         let has_record = self.addresses().any(|address| self.was_allocated(address));
-        self.addresses().filter(move |vip| {
-            is_served
-                && if has_record {
-                    self.was_allocated(*vip)
-                } else {
-                    self.was_served() && !self.marks(*vip).is_unserved
-                }
-        })
+        let is_ours = move |vip: IpAddr| {
+            if has_record { self.was_allocated(vip) } else { self.was_served() && !self.marks(vip).is_unserved }
+        };
+        self.addresses().filter(move |vip| is_served && (is_ours(*vip) || self.marks(*vip).is_without_eip))
     }
 
     /// True if it is certain that kube-proxy admits every client of this family.

@@ -350,7 +350,7 @@ reasons! {
              so that ironlb can detect when it changes.",
             "";
         CopiedFromEip: Info, "The condition `ironlb.io/RouteRestrictions` records whether an address is hidden, not \
-             announced yet or not served. It also has the peers and communities of the Eip, so that they still apply if \
+             announced yet, not served or in no Eip. It also has the peers and communities of the Eip, so that they still apply if \
              the Eip is deleted.",
             "",
             "eip.md#move-addresses-to-another-eip";

@@ -22,6 +22,7 @@ const MAX_LIST: usize = 1024;
 const HIDDEN: &str = "hidden=true";
 const UNANNOUNCED: &str = "unannounced=true";
 const UNSERVED: &str = "unserved=true";
+const WITHOUT_EIP: &str = "withoutEip=true";
 
 /// What the controller has recorded about one address of a Service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -38,6 +39,9 @@ pub struct Marks {
     /// True if ironlb serves other addresses of the Service, but not this one. The record shows that too, until
     /// `kubectl replace` removes it.
     pub is_unserved: bool,
+    /// True if ironlb serves the address, although it is in no Eip. An old manifest can replace the record, and no Eip
+    /// could then adopt the address again.
+    pub is_without_eip: bool,
 }
 
 impl Marks {
@@ -49,6 +53,7 @@ impl Marks {
             (self.is_hidden, HIDDEN),
             (self.is_unannounced, UNANNOUNCED),
             (self.is_unserved, UNSERVED),
+            (self.is_without_eip, WITHOUT_EIP),
             (!restrictions.is_empty(), restrictions),
         ];
         let fields: Vec<&str> = all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, field)| field).collect();
@@ -60,7 +65,8 @@ impl Marks {
         let is_hidden = take_field(&mut fields, HIDDEN);
         let is_unannounced = take_field(&mut fields, UNANNOUNCED);
         let is_unserved = take_field(&mut fields, UNSERVED);
-        (Self { is_hidden, is_unannounced, is_unserved }, fields)
+        let is_without_eip = take_field(&mut fields, WITHOUT_EIP);
+        (Self { is_hidden, is_unannounced, is_unserved, is_without_eip }, fields)
     }
 }
 

@@ -356,6 +356,31 @@ fn old_record_adds_no_address_to_a_service_that_has_moved() {
     }
 }
 
+#[test]
+fn old_record_that_has_one_of_two_addresses_withdraws_none_without_an_eip() {
+    let mut cluster = Cluster::serving(&[A, B]);
+    cluster.eips = vec![eip_b()];
+    cluster.reconcile();
+
+    cluster.web.record = record(&[B]);
+
+    assert_eq!(cluster.announced(), ips(&[A, B]), "before the controller runs");
+    cluster.reconcile();
+    assert_eq!(cluster.announced(), ips(&[A, B]));
+}
+
+#[test]
+fn service_without_an_eip_does_not_adopt_an_address_that_other_software_writes() {
+    let mut cluster = Cluster::serving(&[A]);
+    cluster.eips = vec![];
+    cluster.reconcile();
+
+    cluster.web.ingress = [IngressAddress::Ip(ip(OUTSIDE))].into_iter().collect();
+    cluster.reconcile();
+
+    assert_eq!(cluster.announced(), ips(&[]));
+}
+
 /// `kubectl replace` and the command in `docs/services.md` remove the record, and an old manifest has another one.
 #[test]
 fn loss_of_the_record_changes_no_announcement_beside_an_unserved_address() {
