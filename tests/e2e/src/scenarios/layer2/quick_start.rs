@@ -39,8 +39,12 @@ async fn run(ns: &TestNamespace<'_>, opts_in: bool) -> Result<()> {
         ns.kubectl(&["annotate", "service", "web", OPT_IN]).await?;
     }
     let vip = ns.address_of("web").await?;
-    // It need not be the lowest address, because an earlier scenario on the site may have deleted a Service with that one.
-    ensure!((ns.vip(0)..=ns.vip(9)).contains(&vip), "{vip} is not in the Eip");
+    if opts_in {
+        // On that site, `take-over` has deleted Services with the lowest addresses, which are now given out late.
+        ensure!((ns.vip(0)..=ns.vip(9)).contains(&vip), "{vip} is not in the Eip");
+    } else {
+        ensure!(vip == ns.vip(0), "the lowest free address is {}, not {vip}", ns.vip(0));
+    }
     let mut capture = cluster.capture(&ns.record("lan"))?;
     is_reported(ns, vip).await?;
 
