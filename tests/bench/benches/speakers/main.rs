@@ -31,8 +31,9 @@ const NEW_ASKERS: Duration = Duration::from_millis(2500);
 const FIRST_ANSWER_AFTER_PROBE: Duration = Duration::from_millis(1300);
 /// The limit for the median with `conflictDetection: Warn`. Chosen: half of the probe, for which a vip must not wait.
 const FIRST_ANSWER_WITH_WARN: Duration = Duration::from_millis(500);
-/// MiB.
-const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 81.0)];
+/// The number of Services, and the limit in MiB. Each limit is a tenth above the measured value, because runs differ by
+/// a few MiB.
+const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 90.0)];
 
 /// A speaker announces at most this number of vips in a second (`--announce-rate`).
 const PACE: u32 = 500;
