@@ -80,6 +80,108 @@ fn server_without_a_scheme_uses_https() {
     assert!(error.contains("https://api.invalid:6443"), "{error}");
 }
 
+/// A valid kubeconfig. Its server is never contacted, because each test breaks it.
+const KUBECONFIG: &str = "\
+current-context: here
+contexts:
+- name: here
+  context: {cluster: there, user: me}
+clusters:
+- name: there
+  cluster: {server: 'http://127.0.0.1:1', certificate-authority: /dev/null, insecure-skip-tls-verify: true}
+users:
+- name: me
+  user:
+    token: SECRET
+";
+
+/// The errors of a command that finds the file `.kube/config` by its flag, in a list, and in the home directory.
+fn errors_with(content: Option<&[u8]>) -> [String; 3] {
+    let home = tempfile::tempdir().unwrap();
+    fs::create_dir(home.path().join(".kube")).unwrap();
+    fs::write(home.path().join("first"), "kind: Config").unwrap();
+    if let Some(content) = content {
+        fs::write(home.path().join(".kube/config"), content).unwrap();
+    }
+    [(Some("--kubeconfig=.kube/config"), ""), (None, "first:missing:.kube/config"), (None, "")].map(|(flag, list)| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ironlb"));
+        command.args(["crds", "apply"]).args(flag).current_dir(&home);
+        let output = command.env_clear().env("HOME", home.path()).env("KUBECONFIG", list).output().unwrap();
+        String::from_utf8(output.stderr).unwrap()
+    })
+}
+
+#[test]
+fn broken_kubeconfig_is_named_without_its_content_and_selects_no_other_cluster() {
+    let user = |fields: &str| KUBECONFIG.replace("token: SECRET", fields);
+    let authority = |field: &str| KUBECONFIG.replace("certificate-authority: /dev/null", field);
+    // In base64: "-----BEGIN SECRET\n", and a PEM block with the header line "SECRET".
+    let (no_pem, bad_header) =
+        ("LS0tLS1CRUdJTiBTRUNSRVQK", "LS0tLS1CRUdJTiBBLS0tLS0KU0VDUkVUCgpBQUFBCi0tLS0tRU5EIEEtLS0tLQo=");
+    for (content, expected) in [
+        (user("token: SECRET\n   username: me"), "line 12"),
+        (user("token: SECRET\n    token: SECRET"), "line 12"),
+        (user("token: 'SECRET"), "line 11"),
+        (user("token: *SECRET"), "line 11"),
+        (user("as-groups: SECRET"), "line 11"),
+        (user("exec: {interactiveMode: SECRET}"), "line 11"),
+        (authority("disable-compression: SECRET"), "line 7"),
+        ("SECRET".to_owned(), "line 1"),
+        ("token: SECRET".to_owned(), "current context"),
+        (KUBECONFIG.replace("current-context: here\n", ""), "current context"),
+        (KUBECONFIG.replace("current-context: here", "current-context: here\n  SECRET"), "context is not defined"),
+        (KUBECONFIG.replace("cluster: there", "cluster: SECRET"), "cluster of the selected context"),
+        (KUBECONFIG.replace("127.0.0.1:1", "a SECRET"), "cluster url"),
+        (authority("certificate-authority: SECRET"), "certificate-authority"),
+        (authority(&format!("certificate-authority-data: {bad_header}")), "PEM"),
+        (user("tokenFile: SECRET"), "token file"),
+        (user("{client-certificate: SECRET, client-key: /dev/null}"), "client-certificate"),
+        (user("{client-certificate: /dev/null, client-key: SECRET}"), "client-key"),
+        (user("{client-certificate: /dev/null, client-key-data: SECRET!}"), "client-key-data"),
+        (user(&format!("{{client-certificate: /dev/null, client-key-data: {no_pem}}}")), "PEM"),
+        (user("auth-provider: {name: SECRET}"), "auth-provider"),
+        (user("exec: {command: /bin/sh, args: [-c, 'echo SECRET; exit 7']}"), "exit status: 7"),
+        (user("exec: {command: /bin/sh, args: [-c, 'echo status: SECRET']}"), "ExecCredential"),
+    ] {
+        for error in errors_with(Some(content.as_bytes())) {
+            let context = format!("{content}\ngives {error}");
+            // Some errors show bytes as numbers.
+            assert!(!error.contains("SECRET") && !error.contains("83, 69, 67"), "{context}");
+            assert!(error.contains(".kube/config") && error.contains(expected), "{context}");
+            assert!(!error.contains("service account"), "{context}");
+        }
+    }
+    for error in errors_with(Some(b"\xff")) {
+        assert!(error.contains(".kube/config") && !error.contains("service account"), "{error}");
+    }
+}
+
+#[test]
+fn missing_or_empty_kubeconfig_leads_to_the_service_account_unless_a_flag_names_it() {
+    let without_entries = "{apiVersion: v1, kind: Config, clusters: null, current-context: '', preferences: {}}";
+    for content in [None, Some(""), Some("# Nothing yet.\n"), Some(without_entries)] {
+        let [flag, list, home] = errors_with(content.map(str::as_bytes));
+
+        assert!(flag.contains(".kube/config") && !flag.contains("service account"), "{content:?}: {flag}");
+        assert!(list.contains("service account"), "{content:?}: {list}");
+        assert!(home.contains("service account"), "{content:?}: {home}");
+    }
+}
+
+#[test]
+fn failed_request_shows_no_credentials() {
+    let (server, _requests) = listen();
+    // The token has expired, so the plugin runs again for the request.
+    let script = r#"[ -e ran ] && echo secret && exit 7; : >ran
+        echo '{"status": {"token": "secret", "expirationTimestamp": "2000-01-01T00:00:00Z"}}'"#;
+    let user = json!({"exec": {"command": "/bin/sh", "args": ["-c", script]}});
+
+    let error = run(&format!("http://me:secret@{server}"), &user, &[]);
+
+    assert!(error.contains(&format!("http://{server}")) && error.contains("exit status: 7"), "{error}");
+    assert!(!error.contains("secret"), "{error}");
+}
+
 #[test]
 fn doctor_stops_after_two_attempts_if_no_connection_to_the_api_server_opens() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

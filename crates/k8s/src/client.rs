@@ -3,6 +3,7 @@
 pub(crate) mod counters;
 mod kubeconfig;
 mod proxy;
+mod redact;
 pub(crate) mod throttle;
 mod utf8;
 
@@ -17,7 +18,7 @@ use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioExecutor;
 use kube::client::middleware::AuthLayer;
 use kube::client::{AuthError, Body, ConfigExt};
-use kube::config::{InClusterError, KubeconfigError};
+use kube::config::InClusterError;
 use kube::core::Status;
 use kube::runtime::watcher;
 use kube::{Client, Config};
@@ -55,10 +56,11 @@ pub struct Source {
 /// Why there is no client. Only the operator can correct this.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    #[error("cannot use the kubeconfig: {0}")]
-    Kubeconfig(KubeconfigError),
-    #[error("found neither a kubeconfig ({kubeconfig}) nor a pod's service account ({in_pod})")]
-    NoCredentials { kubeconfig: KubeconfigError, in_pod: Box<InClusterError> },
+    /// Without kube's error as a source, because that can quote a token.
+    #[error("cannot use {origin}: {problem}")]
+    Unusable { origin: String, problem: String },
+    #[error("found no pod's service account ({in_pod}), and {origin} is missing or empty")]
+    NoCredentials { origin: String, in_pod: Box<InClusterError> },
     /// Without the URL, because it may contain a password.
     #[error(
         "{setting} is invalid: use an http, https or socks5 URL, and percent-encode special characters in its password"
@@ -66,8 +68,6 @@ pub enum ConnectError {
     Proxy { setting: &'static str },
     #[error("cannot start {command}, the kubeconfig's exec plugin: {error}. {hint}")]
     ExecPlugin { command: String, error: std::io::Error, hint: String },
-    #[error("cannot use the API server credentials")]
-    Unusable(#[source] kube::Error),
 }
 
 /// Why the API server gave no usable answer to a request, a list or a watch.
@@ -185,7 +185,7 @@ impl std::fmt::Debug for Clients {
 impl Clients {
     /// Finds the credentials and creates the clients. Sends no request.
     pub async fn connect(source: &Source) -> Result<Self, ConnectError> {
-        let (config, proxy) = kubeconfig::find(source)?;
+        let kubeconfig::Found { config, proxy, origin } = kubeconfig::find(source)?;
         let plugin = config.auth_info.exec.clone();
         let clients = match proxy {
             Some(proxy) => Self::through_proxy(config, &proxy),
@@ -199,7 +199,10 @@ impl Clients {
                 error,
                 hint: plugin.install_hint.unwrap_or_else(|| "Install it, or add its directory to PATH.".to_owned()),
             },
-            (error, _) => ConnectError::Unusable(error),
+            (error, _) => ConnectError::Unusable {
+                origin,
+                problem: redact::message(&error).unwrap_or_else(|| with_causes(&error)),
+            },
         })
     }
 
@@ -294,6 +297,8 @@ fn new_client(
 
     let stack = ServiceBuilder::new()
         .layer(config.base_uri_layer())
+        // A request can run the exec plugin again.
+        .map_err(|error: BoxError| redact::message(&*error).map_or(error, BoxError::from))
         .option_layer(auth)
         .layer(config.extra_headers_layer()?)
         .map_response(move |answer| {

@@ -1,41 +1,49 @@
 //! Finds the API server, the credentials and the proxy as kubectl does.
 
 use std::env;
+use std::io::ErrorKind;
+use std::path::PathBuf;
 
 use hyper_util::client::proxy::matcher::Intercept;
 use kube::Config;
 use kube::config::{Cluster, Context, ExecAuthCluster, Kubeconfig, KubeconfigError};
 
 use super::proxy::{self, Variables};
-use super::{ConnectError, Source};
+use super::{ConnectError, Source, redact};
 
 /// The configuration of a client, and its proxy.
+pub(super) struct Found {
+    pub(super) config: Config,
+    pub(super) proxy: Option<Intercept>,
+    /// The kubeconfig's files or the service account, for messages.
+    pub(super) origin: String,
+}
+
+/// Reads the kubeconfig. Only if it is missing or empty, uses the pod's service account, which can belong to another
+/// cluster.
 ///
 /// # Errors
 /// There are no credentials, or the kubeconfig or the URL of the proxy is invalid.
-pub(super) fn find(source: &Source) -> Result<(Config, Option<Intercept>), ConnectError> {
-    let (config, cluster) = match load(source) {
-        Ok(found) => found,
-        Err(error) if source.kubeconfig.is_some() || source.context.is_some() => {
-            return Err(ConnectError::Kubeconfig(error));
-        }
-        // A pod never uses a proxy. Some clusters inject `HTTPS_PROXY` into all pods, and that proxy cannot reach a
-        // ClusterIP.
-        Err(kubeconfig) => {
-            return match Config::incluster() {
-                Ok(config) => Ok((config, None)),
-                Err(in_pod) => Err(ConnectError::NoCredentials { kubeconfig, in_pod: Box::new(in_pod) }),
-            };
-        }
-    };
+pub(super) fn find(source: &Source) -> Result<Found, ConnectError> {
+    let paths = paths(source);
+    let kubeconfig = read(&paths, source)?;
+    if is_empty(&kubeconfig) && source.kubeconfig.is_none() && source.context.is_none() {
+        return match Config::incluster() {
+            // A pod never uses a proxy. Some clusters inject `HTTPS_PROXY` into all pods, and that proxy cannot reach a
+            // ClusterIP.
+            Ok(config) => Ok(Found { config, proxy: None, origin: "the pod's service account".to_owned() }),
+            Err(in_pod) => Err(ConnectError::NoCredentials { origin: origin(&paths), in_pod: Box::new(in_pod) }),
+        };
+    }
 
+    let (config, cluster) = load(kubeconfig, source).map_err(|error| unusable(&paths, &error))?;
     let variables = Variables {
         https_proxy: variable("HTTPS_PROXY"),
         http_proxy: variable("HTTP_PROXY"),
         no_proxy: variable("NO_PROXY"),
     };
     let proxy = proxy::choose(&config.cluster_url, &cluster.proxy_url.unwrap_or_default(), &variables)?;
-    Ok((config, proxy))
+    Ok(Found { config, proxy, origin: origin(&paths) })
 }
 
 /// The name in upper case overrides the name in lower case.
@@ -48,8 +56,7 @@ fn variable(name: &str) -> String {
 
 /// Replaces `Config::from_custom_kubeconfig`, which fails for a `NO_PROXY` that kubectl accepts, such as one with a
 /// comma at its end.
-fn load(source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
-    let kubeconfig = read(source)?;
+fn load(kubeconfig: Kubeconfig, source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
     let context = context_of(&kubeconfig, source)?;
     let named = kubeconfig.clusters.into_iter().find(|named| named.name == context.cluster);
     let cluster =
@@ -79,7 +86,10 @@ fn load(source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
 fn server_config(cluster: &Cluster) -> Result<Config, KubeconfigError> {
     let server = cluster.server.as_ref().ok_or(KubeconfigError::MissingClusterUrl)?;
     // kube panics for a URL without a scheme.
-    let server = if server.contains("://") { server.clone() } else { format!("https://{server}") };
+    let (scheme, rest) = server.split_once("://").unwrap_or(("https", server));
+    // Messages show the URL, and the client does not send a password that it contains.
+    let credentials = rest.split('/').next().and_then(|authority| authority.rfind('@'));
+    let server = format!("{scheme}://{}", &rest[credentials.map_or(0, |at| at + 1)..]);
 
     let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
     config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
@@ -94,24 +104,48 @@ fn parse_certificates(bundle: &[u8]) -> Result<Vec<Vec<u8>>, KubeconfigError> {
     Ok(blocks.into_iter().map(pem::Pem::into_contents).collect())
 }
 
-fn read(source: &Source) -> Result<Kubeconfig, KubeconfigError> {
+fn paths(source: &Source) -> Vec<PathBuf> {
     if let Some(path) = &source.kubeconfig {
-        return Kubeconfig::read_from(path);
+        return vec![path.clone()];
     }
 
-    // kubectl skips the files of this list that do not exist, and kube does not.
     let list = env::var_os("KUBECONFIG").unwrap_or_default();
-    let paths: Vec<_> = env::split_paths(&list).filter(|path| path.exists()).collect();
+    let mut paths: Vec<_> = env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).collect();
     if paths.is_empty() {
-        // Reads `~/.kube/config` if the list is empty. Otherwise the error names the missing file.
-        return Kubeconfig::read();
+        paths.extend(env::home_dir().map(|home| home.join(".kube/config")));
     }
+    paths
+}
 
-    let mut merged = Kubeconfig::default();
-    for path in paths {
-        merged = merged.merge(Kubeconfig::read_from(path)?)?;
-    }
-    Ok(merged)
+/// Merges the files. Like kubectl, skips a file that does not exist, unless `--kubeconfig` names it.
+fn read(paths: &[PathBuf], source: &Source) -> Result<Kubeconfig, ConnectError> {
+    paths.iter().try_fold(Kubeconfig::default(), |merged, path| match Kubeconfig::read_from(path) {
+        Err(KubeconfigError::ReadConfig(error, _))
+            if source.kubeconfig.is_none()
+                && matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+        {
+            Ok(merged)
+        }
+        next => next.and_then(|next| merged.merge(next)).map_err(|error| unusable(std::slice::from_ref(path), &error)),
+    })
+}
+
+/// True if the kubeconfig has no entry, and no unknown field that could be a misspelled one.
+fn is_empty(kubeconfig: &Kubeconfig) -> bool {
+    kubeconfig.clusters.is_empty()
+        && kubeconfig.contexts.is_empty()
+        && kubeconfig.auth_infos.is_empty()
+        && kubeconfig.other.is_empty()
+        && kubeconfig.current_context.as_ref().is_none_or(String::is_empty)
+}
+
+fn origin(paths: &[PathBuf]) -> String {
+    let names: Vec<_> = paths.iter().map(|path| path.to_string_lossy()).collect();
+    format!("the kubeconfig {}", names.join(":"))
+}
+
+fn unusable(paths: &[PathBuf], error: &KubeconfigError) -> ConnectError {
+    ConnectError::Unusable { origin: origin(paths), problem: redact::kubeconfig(error) }
 }
 
 fn context_of(kubeconfig: &Kubeconfig, source: &Source) -> Result<Context, KubeconfigError> {
