@@ -125,7 +125,7 @@ refuses 'kubectl apply' manifests 1.31 --set eips.pool.spec.address=192.0.2.1
 accept=allowMissingAdmissionPolicies=true
 refuses "$accept" render --kube-version 1.29.9
 refuses DenyServiceExternalIPs render --kube-version 1.29.9 --set "$accept,externalIPsPolicy.enabled=true"
-diff <(render) <(render --kube-version 1.30.0-eks.1 --set "$accept")
+diff <(render --kube-version 1.30.0) <(render --kube-version 1.30.0-eks.1 --set "$accept")
 
 # has COUNT PATTERN FILE: the manifest must have this number of such lines.
 has() {
@@ -136,7 +136,9 @@ has 1 'needs Kubernetes 1.31' ironlb.yaml
 has "$(cat crds/*.yaml | grep -c optionalOldSelf)" optionalOldSelf ironlb.yaml
 manifests v1.30.2+k3s1
 has 0 'x-kubernetes-validations\|oldSelf' ironlb.yaml
-has 4 '^kind: ValidatingAdmissionPolicy$' ironlb.yaml
+has 5 '^kind: ValidatingAdmissionPolicy$' ironlb.yaml
+# Kubernetes 1.30 rejects a policy with these functions.
+has 0 '^[^#]*\b\(ip\|isIP\|cidr\|isCIDR\)(' ironlb.yaml
 manifests 1.23 --set "$accept"
 has 0 '^kind: \(ValidatingAdmissionPolicy\|CustomResourceDefinition\|Namespace\)' ironlb.yaml
 has "$(cat crds/*.yaml | grep -c ' type: ')" ' type: ' ironlb-crds.yaml

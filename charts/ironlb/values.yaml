@@ -56,12 +56,12 @@ aggregateToView: true
 # risks. On 1.30 and later, this value has no effect.
 allowMissingAdmissionPolicies: false
 
-# An admission policy that rejects new entries in spec.externalIPs of Services. Enable it in a cluster with tenants: with such an entry, a
-# tenant can intercept the traffic for any address (CVE-2020-8554). Existing entries are not affected.
+# With an entry in spec.externalIPs of a Service, a tenant can intercept the traffic for any address (CVE-2020-8554). From Kubernetes 1.30,
+# an admission policy always rejects a new entry if an Eip has given the address only to other namespaces. Existing entries are not affected.
 externalIPsPolicy:
-  # Installs the policy.
+  # Adds a policy that rejects all new entries. Enable it in a cluster with tenants.
   enabled: false
-  # The namespaces in which new entries are allowed.
+  # The namespaces that are exempt from both policies, also if `enabled` is false.
   namespaces: []
 
 # NetworkPolicies for the controller and the hooks: they may connect only to the API server's ports, and accept connections only to the

@@ -43,6 +43,27 @@ who controls one node can do more harm. See docs/security.md for details. To acc
 Use --set with Helm, or SET= with make manifests.
 {{ end }}
 
+{{/* The requests that both policies for spec.externalIPs check. */}}
+{{- define "ironlb.externalIPsConstraints" -}}
+# All defaults are written out. Otherwise Argo CD would report them as a difference.
+matchConstraints:
+  matchPolicy: Equivalent
+  objectSelector: {}
+  resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      resources: [services]
+      operations: [CREATE, UPDATE]
+      scope: "*"
+  {{- with .Values.externalIPsPolicy.namespaces }}
+  namespaceSelector:
+    matchExpressions:
+      - {key: kubernetes.io/metadata.name, operator: NotIn, values: {{ toJson . }}}
+  {{- else }}
+  namespaceSelector: {}
+  {{- end }}
+{{- end }}
+
 {{/* Labels and annotations of every object. Call with (dict "root" $ "component" "controller"), and indent by 2. The keys
      "labels" and "annotations" add more. The chart's own labels win over these, and these over the common ones. */}}
 {{- define "ironlb.metadata" -}}

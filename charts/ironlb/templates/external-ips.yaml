@@ -12,23 +12,7 @@ metadata:
   {{- include "ironlb.metadata" $labels | nindent 2 }}
 spec:
   failurePolicy: Fail
-  # All defaults are written out. Otherwise Argo CD would report them as a difference.
-  matchConstraints:
-    matchPolicy: Equivalent
-    objectSelector: {}
-    resourceRules:
-      - apiGroups: [""]
-        apiVersions: [v1]
-        resources: [services]
-        operations: [CREATE, UPDATE]
-        scope: "*"
-    {{- with .Values.externalIPsPolicy.namespaces }}
-    namespaceSelector:
-      matchExpressions:
-        - {key: kubernetes.io/metadata.name, operator: NotIn, values: {{ toJson . }}}
-    {{- else }}
-    namespaceSelector: {}
-    {{- end }}
+  {{- include "ironlb.externalIPsConstraints" . | nindent 2 }}
   validations:
     - expression: >-
         object.spec.?externalIPs.orValue([]).all(address,
