@@ -96,6 +96,20 @@ refuses passwordSecretRef render --set bgpPeers.router.spec.conf.authPassword=se
 renders() {
     [[ $(render --set "$3" | grep -cF -- "$2") == "$1" ]] || { echo "with $3, the chart does not have $1 lines with $2" >&2 && exit 1; }
 }
+
+# Only a first installation in a cluster with OpenELB's CRDs needs a choice of Services.
+eips=--api-versions=network.kubesphere.io/v1alpha2/Eip
+selects() {
+    [[ $(render "${@:2}" | grep -c -- "--service-selection=$1\$") == 2 ]] || { echo "with ${*:2}, the selection is not $1" >&2 && exit 1; }
+}
+refuses serviceSelection=annotated render "$eips"
+refuses serviceSelection=all render "${eips/v1alpha2/v1alpha1}" --set crds.apply=false
+selects annotated "$eips" --set serviceSelection=annotated
+selects all "$eips" --set serviceSelection=all
+selects all "$eips" --is-upgrade
+selects all "$eips" --api-versions=ironlb.io/v1alpha1/Speaker
+selects all --api-versions=network.kubesphere.io/v1alpha1,network.kubesphere.io/v1alpha1/IPPool
+
 http=monitoring.scrapeAnnotations=true,monitoring.serviceMonitor.enabled=true
 https=$http,monitoring.tls.secretName=server,monitoring.serviceMonitor.endpoint.tlsConfig.serverName=ironlb
 mutual=$https,monitoring.tls.clientCaSecretName=clients

@@ -92,6 +92,30 @@ app.kubernetes.io/name: ironlb
 app.kubernetes.io/component: {{ .component }}
 {{- end }}
 
+{{/* "annotated" or "all". Eips without ironlb's Speakers are OpenELB's, and then the user must choose. The check needs kinds, because
+     KubeSphere has other kinds in the same API group. It does not use lookup, which Argo CD does not support. */}}
+{{- define "ironlb.serviceSelection" -}}
+{{- $apis := .Capabilities.APIVersions }}
+{{- $hasEips := or ($apis.Has "network.kubesphere.io/v1alpha2/Eip") ($apis.Has "network.kubesphere.io/v1alpha1/Eip") }}
+{{- if and (not .Values.serviceSelection) .Release.IsInstall $hasEips (not ($apis.Has "ironlb.io/v1alpha1/Speaker")) }}
+{{- fail (include "ironlb.noServiceSelection" .) }}
+{{- end }}
+{{- .Values.serviceSelection | default "all" }}
+{{- end }}
+
+{{/* The error message for a first installation in a cluster with OpenELB's CRDs. */}}
+{{- define "ironlb.noServiceSelection" }}
+
+This cluster has OpenELB's CRDs. Choose which Services without a class ironlb serves after it takes over:
+
+  --set serviceSelection=annotated
+      Only Services with the annotation lb.kubesphere.io/v1alpha1: openelb or ironlb. As with OpenELB, no other Service is exposed.
+  --set serviceSelection=all
+      Every Service of type LoadBalancer. Services that OpenELB has left pending get an address and are exposed.
+
+See docs/migration-from-openelb.md for the steps of a migration.
+{{ end }}
+
 {{/* The arguments of both the controller and the speaker. */}}
 {{- define "ironlb.commonArgs" -}}
 - --other-load-balancer-namespaces={{ join "," .Values.otherLoadBalancerNamespaces }}
@@ -100,7 +124,7 @@ app.kubernetes.io/component: {{ .component }}
 - --address-metrics={{ .Values.monitoring.addressMetrics }}
 - --openelb-metrics={{ .Values.monitoring.openelbMetrics }}
 - --load-balancer-class={{ join "," .Values.loadBalancerClass }}
-- --service-selection={{ .Values.serviceSelection }}
+- --service-selection={{ include "ironlb.serviceSelection" . }}
 {{- end }}
 
 {{/* The port of the metrics, or nothing. Call with .Values.controller or .Values.speaker. */}}
