@@ -94,7 +94,8 @@ pub struct EipSpec {
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub node_selector: Option<LabelSelector>,
     /// If true, a Service that does not match `namespaces` and the selectors gets no address, even if it requests this
-    /// Eip or one of its addresses. Default: false.
+    /// Eip or one of its addresses. If false, any Service can request them. If unset, the Eip refuses new requests from
+    /// other namespaces, unless it is the default Eip or the Service has an annotation of OpenELB.
     pub enforce_selectors: Option<bool>,
     /// An address is announced only while one of these selectors matches the labels of a Service that has the address.
     /// Other Services get and keep their addresses as usual. This is not a security boundary. Default: all Services.

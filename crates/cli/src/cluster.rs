@@ -210,7 +210,7 @@ mod tests {
     fn chart_and_binary_serve_plain_services_by_default() {
         assert_eq!(parse_known_flags(&[]).unwrap().settings(), Settings::default());
         assert_eq!(Settings::default().service_selection, ServiceSelection::All);
-        assert!(include_str!("../../../charts/ironlb/values.yaml").contains("\nserviceSelection: all\n"));
+        assert!(include_str!("../../../charts/ironlb/values.yaml").contains("\nserviceSelection: \"\"\n"));
     }
 
     #[test]

@@ -13,9 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use ironlb_diagnose::named;
 use ironlb_ipam::{
     ConflictMemory, CorrectionWaits, DeletedServices, FloatingAddresses, Overlay, Plan, RefusalCause, RestoreWaits,
-    TryMemory,
+    TryMemory, exposed_by_take_over,
 };
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, ServiceId, Snapshot, Timestamp,
@@ -76,8 +77,8 @@ pub struct Memory {
     tries: TryMemory,
     warnings: Warnings,
     sessions: KnownSessions,
-    /// The cause in the last Events about OpenELB.
-    openelb_cause: Option<RefusalCause>,
+    /// The message of the last Events about OpenELB.
+    openelb_message: Option<String>,
     /// The Eips that have an Event with this cause.
     warned_eips: BTreeSet<EipName>,
 }
@@ -104,7 +105,7 @@ impl Memory {
             tries: TryMemory::default(),
             warnings: Warnings::default(),
             sessions: KnownSessions::default(),
-            openelb_cause: None,
+            openelb_message: None,
             warned_eips: BTreeSet::new(),
         }
     }
@@ -282,7 +283,7 @@ impl Memory {
         due
     }
 
-    /// Sends an Event on each Eip that names the workloads of OpenELB to remove, once for each list of workloads.
+    /// Sends an Event on each Eip that names the workloads of OpenELB to remove, once for each text.
     ///
     /// A condition would be a write on an object that OpenELB still manages. Services get no Event, because there may
     /// be 10,000 of them.
@@ -292,14 +293,15 @@ impl Memory {
             ([], what) => Some(RefusalCause::OpenElbAfterTakeOver { what: what.to_vec() }),
             (what, _) => Some(RefusalCause::OpenElbRunning { what: what.to_vec() }),
         };
-        if self.openelb_cause != cause {
-            self.openelb_cause = cause;
+        let message = cause.map(|cause| format!("{}{cause}", warning_about_exposure(snapshot)));
+        if self.openelb_message != message {
+            self.openelb_message = message;
             self.warned_eips.clear();
         }
 
-        let Some(cause) = &self.openelb_cause else { return };
+        let Some(message) = &self.openelb_message else { return };
         for eip in snapshot.eips.values().filter(|eip| !self.warned_eips.contains(&eip.name)) {
-            self.events.push(eip::event(eip, EventType::Warning, Reason::OpenElbRunning, cause.to_string()));
+            self.events.push(eip::event(eip, EventType::Warning, Reason::OpenElbRunning, message.clone()));
         }
         self.warned_eips.extend(snapshot.eips.keys().cloned());
     }
@@ -393,6 +395,18 @@ impl Memory {
             message,
         });
     }
+}
+
+/// The start of the Event about OpenELB, because a long message is cut. Empty if the take-over exposes no Service.
+fn warning_about_exposure(snapshot: &Snapshot) -> String {
+    if snapshot.openelb.is_empty() || exposed_by_take_over(snapshot).next().is_none() {
+        return String::new();
+    }
+    format!(
+        "the take-over will expose Services that OpenELB leaves pending ({}), unless you first set the chart value \
+         serviceSelection to annotated; ",
+        named(exposed_by_take_over(snapshot))
+    )
 }
 
 #[cfg(test)]

@@ -5,7 +5,9 @@ use std::net::IpAddr;
 
 use ironlb_ipam::Verdict;
 use ironlb_model::well_known::condition::ROUTE_RESTRICTIONS;
-use ironlb_model::{Condition, ConditionStatus, EipName, Marks, Reason, Service, Snapshot};
+use ironlb_model::{
+    AddressRange, Condition, ConditionStatus, Eip, EipName, Marks, Pool, Reason, RouteSettings, Service, Snapshot,
+};
 
 /// Each vip has room for an entry with restrictions.
 const MAX_RESTRICTED: usize = ironlb_model::Record::MAX_ADDRESSES;
@@ -14,12 +16,31 @@ const MAX_RESTRICTED: usize = ironlb_model::Record::MAX_ADDRESSES;
 const MAX_ENTRIES: usize = 64;
 
 /// The restrictions of each Eip. They are computed once in a round, because an Eip can name 10,000 peers.
-pub(crate) struct RouteRestrictions(BTreeMap<EipName, String>);
+pub(crate) struct RouteRestrictions {
+    /// `None` for an Eip without BGP.
+    by_eip: BTreeMap<EipName, Option<String>>,
+    has_peers: bool,
+    /// The subnets of the nodes.
+    subnets: Pool,
+}
 
 impl RouteRestrictions {
     pub(crate) fn new(snapshot: &Snapshot) -> Self {
         let exists = |peer: &str| snapshot.bgp_peers.contains_key(peer);
-        Self(snapshot.eips.iter().map(|(name, eip)| (name.clone(), eip.routes.restrictions(exists))).collect())
+        let of_eip = |eip: &Eip| eip.in_bgp().then(|| eip.routes.restrictions(exists));
+        let subnets: Vec<AddressRange> =
+            snapshot.speakers.values().flat_map(|report| report.subnets()).map(AddressRange::prefix).collect();
+        Self {
+            by_eip: snapshot.eips.iter().map(|(name, eip)| (name.clone(), of_eip(eip))).collect(),
+            has_peers: !snapshot.bgp_peers.is_empty(),
+            subnets: Pool::new(&subnets, &[]),
+        }
+    }
+
+    /// True if this address could get a route after its Eip was deleted. In a cluster without BGP, most addresses
+    /// cannot, so their Services need no condition.
+    fn could_get_route(&self, address: IpAddr) -> bool {
+        self.has_peers || (!self.subnets.is_empty() && !self.subnets.contains(address))
     }
 
     /// `None` if no address has a mark, and each is in an Eip that restricts nothing. `unannounced` has the vips that
@@ -42,15 +63,18 @@ impl RouteRestrictions {
                 is_unannounced,
                 is_unserved: false,
                 is_without_eip: vip.eip.is_none(),
+                is_restored: is_unannounced && (vip.is_restored || service.marks(vip.address).is_restored),
             };
             (vip.address, vip.eip.as_ref(), marks)
         });
 
         let mut entries = Vec::new();
         for (position, (address, eip, marks)) in vips.chain(unserved).take(MAX_ENTRIES).enumerate() {
-            let restrictions = match eip.and_then(|eip| self.0.get(eip)) {
+            let restrictions = match eip.and_then(|eip| self.by_eip.get(eip)) {
                 _ if position >= MAX_RESTRICTED => "",
-                Some(of_eip) => of_eip,
+                Some(Some(of_eip)) => of_eip,
+                Some(None) if self.could_get_route(address) => RouteSettings::NO_PEERS,
+                Some(None) => "",
                 None => service.recorded_restrictions(address),
             };
             entries.extend(marks.entry(address, restrictions));
@@ -74,7 +98,7 @@ impl RouteRestrictions {
 #[cfg(test)]
 mod tests {
     use ironlb_diagnose::Announcers;
-    use ironlb_model::{Advertisement, Eip, FamilyPolicy, OptIn, Record};
+    use ironlb_model::{Advertisement, Announcement, FamilyPolicy, OptIn, Record};
 
     use super::*;
     use crate::service::project;
@@ -93,7 +117,8 @@ mod tests {
     }
 
     fn pool(address: &str, advertisements: &[Advertisement]) -> Eip {
-        eip(address, address).with(|eip| eip.routes.advertisements = advertisements.to_vec())
+        let routed = Eip { announcement: Announcement::Bgp, ..eip(address, address) };
+        routed.with(|eip| eip.routes.advertisements = advertisements.to_vec())
     }
 
     fn holder(addresses: &[&str]) -> Service {
@@ -171,6 +196,17 @@ mod tests {
         let public = written(&private, &[pool(V4, &[Advertisement::default()])]);
 
         assert_eq!(public.conditions, []);
+    }
+
+    #[test]
+    fn layer2_address_in_a_subnet_of_the_nodes_needs_no_condition_without_bgp() {
+        let service = holder(&[V4]);
+        let mut site = snapshot(&[eip("a", V4)], std::slice::from_ref(&service));
+        add_node(&mut site, "n1", "10.0.0.200", &[("eth0", &["10.0.0.200/24"])]);
+
+        let condition = RouteRestrictions::new(&site).condition(&service, &planned(&site).services[0].verdict, &[]);
+
+        assert_eq!(condition, None);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use ironlb_diagnose::{Announcers, condition, service_conditions};
 use ironlb_ipam::{RefusalCause, Verdict};
-use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUEST_IGNORED};
+use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUEST_IGNORED, REQUESTED_EIP};
 use ironlb_model::{
     Change, Condition, ConditionStatus, ConditionWrite, EipName, Event, EventType, IngressAddress, ObjectRef, Reason,
     Record, Service, ServicePatch, ShortVec,
@@ -39,7 +39,8 @@ pub(crate) fn project(
     let (assigned, announced) = service_conditions(service, verdict, announcers);
     let record = announcers.without_announced(verdict.record(service), verdict);
     let restricted = restrictions.condition(service, verdict, &record.unannounced);
-    let conditions = [Some(assigned), announced, opted_in(service), request_ignored(&record), restricted];
+    let named = requested_eip(service, verdict);
+    let conditions = [Some(assigned), announced, opted_in(service), request_ignored(&record), named, restricted];
     Some(ServiceProjection {
         ingress: ingress(service, verdict),
         label: label(service, verdict),
@@ -75,6 +76,17 @@ fn request_ignored(record: &Record) -> Option<Condition> {
     }
     let message = format!("see condition {ADDRESS_ASSIGNED}");
     Some(condition(REQUEST_IGNORED, ConditionStatus::True, Reason::RequestIgnored.name(), message))
+}
+
+/// This condition shows a change of the named Eips after `kubectl replace`.
+fn requested_eip(service: &Service, verdict: &Verdict) -> Option<Condition> {
+    // The usual constructor escapes and cuts a message, which would then differ from the unchanged annotation.
+    Some(Condition {
+        message: verdict.requested_eip(service)?,
+        kind: REQUESTED_EIP.into(),
+        status: ConditionStatus::True,
+        reason: Reason::EipAnnotation.name().into(),
+    })
 }
 
 fn ingress(service: &Service, verdict: &Verdict) -> ShortVec<IngressAddress> {

@@ -3,7 +3,9 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_ipam::{OtherService, Overlay, RefusalCause, ServiceVerdict, Verdict, Vip, plan, reported_conflicts};
+use ironlb_ipam::{
+    OtherService, Overlay, RefusalCause, ServiceVerdict, Verdict, Vip, how_to_add_ranges, plan, reported_conflicts,
+};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, IpFamily, Missing, Part, Reason, SelectionRule, Service, Snapshot};
 
@@ -19,8 +21,9 @@ pub fn service_conditions(
     verdict: &Verdict,
     announcers: &Announcers<'_>,
 ) -> (Condition, Option<Condition>) {
-    let notes =
-        verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service)).chain(verdict.advice.clone());
+    let causes = verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service));
+    // The warning about the ranges is no reason, because later plans read the reason.
+    let notes = causes.chain(verdict.advice.clone()).chain(incomplete_source_ranges(service, !verdict.vips.is_empty()));
     let vips = joined(verdict.vips.iter().map(|vip| describe_vip(vip, service)), ", ");
     let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(notes), "; ");
 
@@ -41,23 +44,23 @@ fn describe_vip(vip: &Vip, service: &Service) -> String {
     text
 }
 
-/// A warning if the source ranges restrict one family, and the Service has an address of a family without any range.
-///
-/// kube-proxy reads only the ranges of the address's family, and admits all clients if there are none.
+/// A warning if the Service has an address of a [closed](Service::is_closed) family. `is_served` is false while another
+/// load balancer announces it.
 #[must_use]
-pub fn incomplete_source_ranges(service: &Service) -> Option<String> {
-    let ranges = service.source_ranges.as_deref()?;
-    if ranges.iter().any(|range| range.prefix_len() == 0) {
-        // Many charts have the default `0.0.0.0/0`, which restricts nothing.
-        return None;
-    }
-    let mut families = service.addresses().map(IpFamily::of);
-    let open = families.find(|family| ranges.iter().all(|range| IpFamily::of(range.addr()) != *family))?;
-    let (all, none) = if open == IpFamily::V4 { ("0.0.0.0/0", "127.0.0.1/32") } else { ("::/0", "::1/128") };
-    Some(format!(
-        "spec.loadBalancerSourceRanges has no {open} range, so every {open} client is admitted; add the ranges of your \
-         clients, or {none} to admit none, or {all} to admit all"
-    ))
+pub fn incomplete_source_ranges(service: &Service, is_served: bool) -> Option<String> {
+    let address = service.addresses().find(|address| service.is_closed(IpFamily::of(*address)))?;
+    let family = IpFamily::of(address);
+
+    let refuse = format!("nodes refuse new {family} connections");
+    let admitted = format!("every {family} client is admitted");
+    let effect = if !service.refuses_clients_on(address) || service.shows_external() || service.shows_on_node() {
+        admitted
+    } else if is_served {
+        format!("{refuse} (on a node without ironlb's nftables rules, {admitted})")
+    } else {
+        format!("{admitted}, and if ironlb takes over, {refuse}")
+    };
+    Some(format!("spec.loadBalancerSourceRanges has no {family} range, so {effect}; {}", how_to_add_ranges(family)))
 }
 
 /// The advice for a Service whose class ironlb must not take, because it would publish a private Service on the LAN.

@@ -11,7 +11,7 @@ use crate::cause::{NotShared, OtherService, RefusalCause};
 use crate::external_ips::{self, Listers};
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
-use crate::precedence::Precedence;
+use crate::precedence::{Precedence, check_open};
 use crate::quota::Quotas;
 use crate::reserved::Reserved;
 use crate::sharing;
@@ -109,6 +109,7 @@ impl<'a> Allocation<'a> {
             if let Some(requested) = service.requested.iter().copied().find(is_of_family)
                 && !written.iter().any(is_of_family)
                 && let Ok(eip) = self.precedence.for_requested(service, requested)
+                && (self.reserved.of(requested).is_some() || self.precedence.check_namespace(eip, service).is_ok())
             {
                 self.block_if_allowed(service, requested, eip, written);
             }
@@ -169,7 +170,19 @@ impl<'a> Allocation<'a> {
         addresses
     }
 
+    /// This address, if the Service would get it by a request.
     pub(crate) fn allocate_address(&self, service: &Service, need: &Need, address: IpAddr) -> AllocationResult {
+        if need.remembered != Some(address) && self.reserved.of(address).is_none() {
+            self.precedence.check_namespace(self.precedence.for_requested(service, address)?, service)?;
+        }
+        self.allocate_unless_enforced(service, need, address)
+    }
+
+    /// As [`Self::allocate_address`], but the namespaces of the Eip count only with `enforceSelectors: true`.
+    pub(crate) fn allocate_unless_enforced(&self, service: &Service, need: &Need, address: IpAddr) -> AllocationResult {
+        if need.remembered != Some(address) {
+            check_open(service, need.family)?;
+        }
         let eip = self.precedence.for_requested(service, address)?;
         // A conflict does not matter for an address that the Service held before its status was lost.
         if need.remembered != Some(address) && !self.is_takeover(service, need, address) {
@@ -291,7 +304,7 @@ impl<'a> Allocation<'a> {
             is_only_lister && self.taken.is_free(*address) && !self.taken.is_blocked(*address)
         };
         let entries = service.external_ips.iter().copied().filter(|address| IpFamily::of(*address) == need.family);
-        entries.filter(is_free).map(|address| self.allocate_address(service, need, address)).find(Result::is_ok)
+        entries.filter(is_free).map(|address| self.allocate_unless_enforced(service, need, address)).find(Result::is_ok)
     }
 
     /// A free address that is reserved for the Service.

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use ironlb_model::{Eip, NamespaceName, Service, Snapshot};
+use ironlb_model::{Eip, NamespaceName, OptIn, Service, Snapshot};
 
 /// Orders Eips by priority, then by name.
 #[must_use]
@@ -37,5 +37,16 @@ pub(crate) fn matches_service(eip: &Eip, service: &Service) -> bool {
 
 /// True if the Eip enforces selectors that this Service does not match.
 pub(crate) fn refuses(eip: &Eip, service: &Service, snapshot: &Snapshot) -> bool {
-    eip.enforce_selectors && !(matches_namespace(eip, &service.id.namespace, snapshot) && matches_service(eip, service))
+    eip.enforce_selectors == Some(true)
+        && !(matches_namespace(eip, &service.id.namespace, snapshot) && matches_service(eip, service))
+}
+
+/// True if the Eip is for other namespaces, and does not say whether to enforce that. OpenELB grants such requests, so
+/// its manifests still get them. This stops accidents only, because a tenant can add OpenELB's annotations.
+pub(crate) fn refuses_new_request(eip: &Eip, service: &Service, snapshot: &Snapshot) -> bool {
+    let is_for_openelb = service.opt_in == OptIn::OpenElb || service.has_openelb_request;
+    eip.enforce_selectors.is_none()
+        && !eip.is_default
+        && !is_for_openelb
+        && !matches_namespace(eip, &service.id.namespace, snapshot)
 }

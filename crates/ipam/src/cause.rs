@@ -4,9 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
-use ironlb_model::well_known::annotation::{
-    ADDRESSES, ALLOCATION, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY,
-};
+use ironlb_model::well_known::annotation::{ADDRESSES, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
 use ironlb_model::{
     Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port, Product, Reason,
     Record, RequestSource, Service, ServiceId, Sharing,
@@ -57,6 +55,10 @@ pub enum RefusalCause {
     EipUnreadable { eip: EipName },
     /// The Eip enforces its namespaces and selectors, and they do not match the Service.
     EipNotForService { eip: EipName },
+    /// The Eip is for other namespaces, and `enforceSelectors` is unset.
+    EipForOtherNamespaces { eip: EipName },
+    /// `loadBalancerSourceRanges` restricts only the other family.
+    FamilyClosed { family: IpFamily },
     /// Every address of the Eip is also in the older Eip `first`.
     EipInOverlap { eip: EipName, first: EipName },
     /// Every address of the Eips that were tried, in this order, is in use.
@@ -208,7 +210,9 @@ impl RefusalCause {
             Self::NoEip { .. }
             | Self::NoEipForProtocol { .. }
             | Self::EipNotForService { .. }
+            | Self::EipForOtherNamespaces { .. }
             | Self::WrongFamily { .. } => Reason::NoMatchingEip,
+            Self::FamilyClosed { .. } => Reason::SourceRangesIncomplete,
             Self::EipNotFound { .. } => Reason::EipNotFound,
             Self::WaitingForEip { .. } => Reason::WaitingForEip,
             Self::EipDeleting { .. } | Self::EipDisabled { .. } | Self::EipUnreadable { .. } => Reason::EipUnavailable,
@@ -355,6 +359,16 @@ impl fmt::Display for RefusalCause {
                 f,
                 "Eip {eip} has spec.enforceSelectors: true, and its namespaces or selectors do not match this Service; \
                  change the Eip's spec.namespaces, spec.namespaceSelector or spec.serviceSelector, or use another Eip"
+            ),
+            Self::EipForOtherNamespaces { eip } => write!(
+                f,
+                "Eip {eip} is for other namespaces; use another Eip, add this namespace to the Eip's spec.namespaces \
+                 or spec.namespaceSelector, or set its spec.enforceSelectors to false to accept all requests"
+            ),
+            Self::FamilyClosed { family } => write!(
+                f,
+                "spec.loadBalancerSourceRanges has no {family} range, so an {family} address would admit every client; {}",
+                how_to_add_ranges(*family)
             ),
             Self::EipInOverlap { eip, first } => write!(
                 f,
@@ -553,7 +567,7 @@ impl fmt::Display for RefusalCause {
                 f,
                 "{address} is no longer in any Eip, but this Service keeps it; if clients need it, create an Eip with \
                  the address, because a speaker that restarts forgets the old Eip's settings, such as its interface \
-                 and gateways, and can then advertise even a Layer 2 address by BGP"
+                 and gateways, and may then stop announcing the address"
             ),
             Self::HeldOutsideEip { address, eip } => {
                 write!(f, "{address} is no longer in spec.address of Eip {eip}, but this Service keeps it")
@@ -585,8 +599,7 @@ impl fmt::Display for RefusalCause {
                 f,
                 "{address} is in {}, but this Service names Eip {named}; the Service keeps the address; to move it, \
                  request an address of that Eip, or remove annotation {EIP} and any request for this address, then set \
-                 the annotation again; both edits must keep annotation {ALLOCATION}, which kubectl replace and \
-                 Terraform remove (see docs/gitops.md); to keep the address, name the Eip that contains it",
+                 the annotation again; to keep the address, name the Eip that contains it",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
@@ -677,6 +690,13 @@ impl fmt::Display for RefusalCause {
             Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
         }
     }
+}
+
+/// The advice for a Service whose source ranges lack this family.
+#[must_use]
+pub fn how_to_add_ranges(family: IpFamily) -> String {
+    let (all, none) = family.choose(("0.0.0.0/0", "127.0.0.1/32"), ("::/0", "::1/128"));
+    format!("add the ranges of your clients, or {none} to admit none, or {all} to admit all")
 }
 
 fn listed(addresses: &[IpAddr]) -> String {

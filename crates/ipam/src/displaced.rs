@@ -12,7 +12,7 @@ use ironlb_model::well_known::annotation::ADDRESSES;
 use ironlb_model::{EipIndex, IpFamily, RequestSource, Service, predecessor};
 
 use crate::allocation::Allocation;
-use crate::binding::refuses;
+use crate::binding::{refuses, refuses_new_request};
 use crate::keep::{Need, displacement_cause};
 use crate::requested::names;
 use crate::taken::is_buggy;
@@ -79,7 +79,8 @@ impl<'a> Suggestions<'a> {
             return Some(format!("to get a new address from Eip {eips}, run `{command}`"));
         }
         let family = exhausted_family?;
-        if names(service).filter_map(|name| pools.named(name)).any(|eip| refuses(pools.eip(eip), service, snapshot)) {
+        let mut named = names(service).filter_map(|name| pools.named(name)).map(|eip| pools.eip(eip));
+        if named.any(|eip| refuses(eip, service, snapshot) || refuses_new_request(eip, service, snapshot)) {
             // A request for an address of another Eip would be refused.
             let annotation = service.eip_annotation();
             return Some(format!(

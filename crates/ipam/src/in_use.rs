@@ -341,7 +341,7 @@ fn external_ips_in_eips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(I
 /// True if a Service of the namespace could get this free address of the Eip, apart from the quota.
 fn is_open_to(namespace: &NamespaceName, address: IpAddr, eip: &Eip, snapshot: &Snapshot) -> bool {
     // `serviceSelector` does not matter, because a tenant chooses the labels of its Services.
-    if eip.enforce_selectors && !matches_namespace(eip, namespace, snapshot) {
+    if eip.enforce_selectors == Some(true) && !matches_namespace(eip, namespace, snapshot) {
         return false;
     }
     // A Service whose status was lost gets its address back. Its annotation proves nothing, because a tenant can write

@@ -475,8 +475,8 @@ fn is_written_by_us(service: &Service, address: IpAddr, view: &View<'_>) -> bool
 
 /// True if the user has named another Eip since the Service got this address, and that Eip does not have the address.
 ///
-/// Only the record on the Service shows what the user has changed. The Eip that has the address now does not show this,
-/// because users edit Eips. Without a record, nothing counts as changed.
+/// Only the record and the conditions of the Service show what the user has changed. The Eip that has the address now
+/// does not show this, because users edit Eips. Without either, nothing counts as changed.
 fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     has_changed_eip(service, address) == Some(true)
         && names(service).next().is_some()

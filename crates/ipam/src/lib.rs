@@ -69,7 +69,7 @@ mod verdict;
 
 pub use allocatable::AllocatablePools;
 pub use binding::by_priority;
-pub use cause::{NotShared, OtherService, RefusalCause};
+pub use cause::{NotShared, OtherService, RefusalCause, how_to_add_ranges};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use deleted::DeletedServices;
 pub use floating::FloatingAddresses;
@@ -82,7 +82,7 @@ pub use range_correction::CorrectionWaits;
 pub use requested::{names, wanted_families};
 pub use reserved::Reserved;
 pub use restore::RestoreWaits;
-pub use selection::{NotOurs, check_ours, how_to_opt_in};
+pub use selection::{NotOurs, check_ours, exposed_by_take_over, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipFinding, EipReport, LostAddress, Sought, trace};
 pub use tries::TryMemory;

@@ -8,14 +8,14 @@ use ironlb_model::{
 };
 
 use crate::allocatable::{AllocatablePools, nodes_by_address_count};
-use crate::binding::{by_priority, is_bound, matches_namespace, matches_service, refuses};
+use crate::binding::{by_priority, is_bound, matches_namespace, matches_service, refuses, refuses_new_request};
 use crate::cause::RefusalCause;
 use crate::in_use::User;
 use crate::requested::{has_changed_eip, names};
 use crate::taken::{Taken, is_buggy};
 
 /// Why an Eip is offered to a Service, in the order of precedence. ironlb tries only one kind: the first with an Eip
-/// that can serve the Service.
+/// that can serve the Service. A named or a bound Eip rules out later kinds, even if it cannot serve the Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Offer {
     /// The Service names the Eip.
@@ -37,6 +37,8 @@ pub enum NotOffered {
     OnRequestOnly,
     OtherNamespaces,
     OtherServices,
+    /// Other Eips are bound to the Service.
+    OthersBound,
     OtherProtocol,
 }
 
@@ -68,6 +70,7 @@ impl<'a> Precedence<'a> {
 
     /// The Eips to try for an address of this family, in order. Error if there is none.
     pub(crate) fn candidates(&mut self, service: &'a Service, family: IpFamily) -> Result<Vec<EipIndex>, RefusalCause> {
+        check_open(service, family)?;
         let mut refused = None;
         for (_, offered) in self.offers(service)? {
             if offered.is_empty() {
@@ -88,6 +91,9 @@ impl<'a> Precedence<'a> {
 
     /// The Eips that are offered to this Service. A Service that names Eips is offered no other. Error if a named Eip
     /// does not exist.
+    ///
+    /// A bound Eip is often private, so its Services must not get a public address when it has a mistake or lacks a
+    /// family. Only the default Eip stands in for disabled ones, as in OpenELB.
     pub(crate) fn offers(&mut self, service: &'a Service) -> Result<Offers, RefusalCause> {
         let named = self.named(service)?;
         let mut bound = Vec::new();
@@ -97,7 +103,11 @@ impl<'a> Precedence<'a> {
 
         if named.is_empty() {
             bound = self.bound_to(service);
-            defaults = self.defaults.clone();
+            if bound.iter().map(|index| self.pools.eip(*index)).all(|eip| eip.disabled || eip.deleting) {
+                defaults = self.defaults.clone();
+            }
+        }
+        if named.is_empty() && bound.is_empty() {
             let unbound = self.unbound.iter().copied();
             match wanted_protocol(service) {
                 Some(protocol) => of_protocol = unbound.filter(|i| self.pools.eip(*i).has_protocol(protocol)).collect(),
@@ -115,12 +125,14 @@ impl<'a> Precedence<'a> {
     }
 
     /// Why this Eip is in none of the [`offers`](Self::offers).
-    pub(crate) fn why_not_offered(&self, index: EipIndex, service: &Service) -> NotOffered {
+    pub(crate) fn why_not_offered(&mut self, index: EipIndex, service: &'a Service) -> NotOffered {
         let eip = self.pools.eip(index);
         if names(service).next().is_some() {
             NotOffered::OthersNamed
         } else if !eip.auto_assign {
             NotOffered::OnRequestOnly
+        } else if (eip.is_default || !is_bound(eip)) && !self.bound_to(service).is_empty() {
+            NotOffered::OthersBound
         } else if !matches_namespace(eip, &service.id.namespace, self.snapshot) {
             NotOffered::OtherNamespaces
         } else if !matches_service(eip, service) {
@@ -239,7 +251,10 @@ impl<'a> Precedence<'a> {
     pub(crate) fn serves_reservation(&self, index: EipIndex, service: &Service, family: IpFamily) -> bool {
         let name = self.pools.eip(index).name.as_str();
         let is_named = names(service).next().is_none() || names(service).any(|named| named == name);
-        is_named && self.check_usable(index, service, family).is_ok()
+        is_named
+            && !service.is_closed(family)
+            && self.check_available(index, service).is_ok()
+            && self.check_family(index, family).is_ok()
     }
 
     /// Error if this Eip can never allocate an address of this family to this Service. A full Eip is not an error.
@@ -250,7 +265,17 @@ impl<'a> Precedence<'a> {
         family: IpFamily,
     ) -> Result<(), RefusalCause> {
         self.check_available(index, service)?;
-        self.check_family(index, family)
+        self.check_family(index, family)?;
+        check_open(service, family)?;
+        self.check_namespace(index, service)
+    }
+
+    /// Error if this Eip refuses a new request from the namespace of the Service.
+    pub(crate) fn check_namespace(&self, index: EipIndex, service: &Service) -> Result<(), RefusalCause> {
+        if refuses_new_request(self.pools.eip(index), service, self.snapshot) {
+            return Err(RefusalCause::EipForOtherNamespaces { eip: self.name(index) });
+        }
+        Ok(())
     }
 
     /// Error if this Eip allocates no new address, or none to this Service.
@@ -297,6 +322,11 @@ impl<'a> Precedence<'a> {
         }
         self.pools.unavailable(index).ranges().iter().find(|range| range.family() == family).map(AddressRange::first)
     }
+}
+
+/// Error if the source ranges of the Service would not apply to an address of this family.
+pub(crate) fn check_open(service: &Service, family: IpFamily) -> Result<(), RefusalCause> {
+    if service.is_closed(family) { Err(RefusalCause::FamilyClosed { family }) } else { Ok(()) }
 }
 
 /// The protocol that limits the choice of an Eip. As in OpenELB 0.5, only Services that opt in by annotation have this

@@ -257,6 +257,7 @@ fn address_for_all<'a>(
     }
 
     candidates.into_iter().find(|&address| {
-        holders.iter().all(|holder| allocation.allocate_address(holder.service, need, address) == Ok((address, eip)))
+        let gets_it = Ok((address, eip));
+        holders.iter().all(|holder| allocation.allocate_unless_enforced(holder.service, need, address) == gets_it)
     })
 }

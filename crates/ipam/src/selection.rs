@@ -3,7 +3,7 @@
 use ironlb_model::well_known::annotation::{
     ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, PROTOCOL, WANTED_ADDRESS, WANTED_EIP,
 };
-use ironlb_model::{OptIn, RequestSource, SelectionRule, Service, Settings, Snapshot};
+use ironlb_model::{OptIn, RequestSource, SelectionRule, Service, ServiceId, Settings, Snapshot};
 
 /// Why ironlb does not serve a Service: the error of [`check_ours()`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +36,16 @@ pub fn check_ours(service: &Service, settings: &Settings) -> Result<(), NotOurs>
         SelectionRule::Annotation => NotOurs::OtherAnnotation,
         SelectionRule::Selection => NotOurs::NotAnnotated,
     })
+}
+
+/// The pending Services that OpenELB ignores, and that ironlb serves as soon as it takes over.
+pub fn exposed_by_take_over(snapshot: &Snapshot) -> impl Iterator<Item = &ServiceId> {
+    let exposed = snapshot.services.values().filter(|service| {
+        snapshot.settings.judge(service) == (SelectionRule::Selection, true)
+            && !service.deleting
+            && !service.has_address()
+    });
+    exposed.map(|service| &service.id)
 }
 
 /// What to change on a Service that is not ours for this reason, but is plainly meant for ironlb. `None` for any other

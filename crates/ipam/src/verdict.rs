@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ironlb_model::{Allocated, EipName, FamilyPolicy, IpFamily, Reason, Record, Service, ServiceId, ShortVec};
 
 use crate::cause::RefusalCause;
-use crate::requested::wanted_families;
+use crate::requested::{allocation_of, requested_eip_message, wanted_families};
 use crate::selection::NotOurs;
 
 /// An entry of a [`Plan`](crate::Plan): a verdict, with the version of the Service that it was made for.
@@ -198,13 +198,19 @@ impl Verdict {
         Record { addresses, ignored_requests, overridden, unannounced, inherited }
     }
 
-    /// True if no node had announced this address at the last write, or if the Service gets it for the first time.
+    /// The message of the condition `ironlb.io/RequestedEip`. `None` if the Service needs no such condition.
+    #[must_use]
+    pub fn requested_eip(&self, service: &Service) -> Option<String> {
+        requested_eip_message(self.addresses().map(|address| self.entry_for(address, service)), self.reason())
+    }
+
+    /// True if no node had announced this address at the last write, or if another host may have it by now.
     fn is_unannounced(&self, address: IpAddr, service: &Service) -> bool {
         if service.has_in_status(address) {
             return service.marks(address).is_unannounced;
         }
-        let is_first_time = self.vips.iter().any(|vip| vip.address == address && !vip.is_restored);
-        is_first_time || service.record.unannounced.contains(&address)
+        let mut new = self.vips.iter().filter(|vip| vip.address == address);
+        new.any(|vip| !vip.is_restored || !was_live(address, service)) || service.record.unannounced.contains(&address)
     }
 
     /// The addresses that the Service holds, and those that it may still get back.
@@ -232,10 +238,9 @@ impl Verdict {
     /// Records the Eip that the Service names now. But an address that waits to move to that Eip keeps its old entry,
     /// because only the old name shows that the move is still due. So does a missing address.
     fn entry_for(&self, ip: IpAddr, service: &Service) -> Allocated {
-        match service.record.addresses.iter().find(|old| old.ip == ip) {
-            Some(old) if self.outdated.contains(&ip) || !self.holds(ip) => old.clone(),
-            _ => Allocated { ip, requested_eip: service.wanted_eip.clone() },
-        }
+        let keeps_old = self.outdated.contains(&ip) || !self.holds(ip);
+        let old = if keeps_old { allocation_of(service, ip) } else { None };
+        old.unwrap_or_else(|| Allocated { ip, requested_eip: service.wanted_eip.clone() })
     }
 
     /// The addresses of another load balancer to record. The record outlasts the status, and ends when ironlb serves
@@ -259,6 +264,13 @@ impl Verdict {
             _ => service.record.inherited.clone(),
         }
     }
+}
+
+/// True if this cluster announced the restored address a moment ago: it is from another load balancer, or another
+/// controller has cleared the status and left ironlb's conditions. A backup or an edited record shows neither.
+fn was_live(address: IpAddr, service: &Service) -> bool {
+    let is_adopted = service.record.allocated().all(|own| own != address);
+    is_adopted || (service.was_served() && !service.has_address())
 }
 
 /// True if these are two addresses of one family.

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_diagnose::{AddressState, check_interface, counted, overview};
+use ironlb_diagnose::{AddressState, check_interface, counted, incomplete_source_ranges, overview};
 use ironlb_ipam::{Overlay, RefusalCause, ServiceVerdict, Verdict, plan};
 use ironlb_model::well_known::annotation;
 use ironlb_model::{
     AddressRange, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Pools, Product, Reason, ReportedInterface,
-    ServiceId, ServiceSelection, Severity, Snapshot, is_subnet,
+    Service, ServiceId, ServiceSelection, Severity, Snapshot, is_subnet,
 };
 use serde_json::Value;
 
@@ -112,7 +112,7 @@ pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
     for ServiceVerdict { service, verdict } in &plan.services {
         let Some(before) = record.0.get(&service.id) else { continue };
         let after = verdict.addresses().collect();
-        let (severity, result) = predict_result(verdict, before, &after);
+        let (severity, result) = with_source_ranges(predict_result(verdict, before, &after), service);
         let gain = describe_gain(&service.id, verdict, before);
         let is_hidden = verdict.vips.iter().any(|vip| vip.is_hidden && before.contains(&vip.address));
         rows.push(Row {
@@ -158,6 +158,16 @@ fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet
     }
 }
 
+/// Makes a harmless result an error if the Service has an address of a family without source ranges.
+fn with_source_ranges((severity, result): (Severity, String), service: &Service) -> (Severity, String) {
+    match incomplete_source_ranges(service, service.was_served()) {
+        Some(message) if severity != Severity::Error => {
+            (Severity::Error, format!("AT RISK: {}: {message}", Reason::SourceRangesIncomplete))
+        }
+        _ => (severity, result),
+    }
+}
+
 /// MetalLB takes all addresses of a Service from one pool, but ironlb chooses an Eip for each IP family.
 fn describe_gain(service: &ServiceId, verdict: &Verdict, before: &BTreeSet<IpAddr>) -> Option<String> {
     let kept = verdict.vips.iter().find(|vip| before.contains(&vip.address))?;
@@ -172,7 +182,7 @@ fn describe_gain(service: &ServiceId, verdict: &Verdict, before: &BTreeSet<IpAdd
             service.name,
             annotation::EIP
         ),
-        _ => "check that your firewall and its loadBalancerSourceRanges cover this IP family".to_owned(),
+        _ => "check that your firewall covers this IP family".to_owned(),
     };
     Some(format!("Service {service} gains {} from Eip {eip}: {advice}", gained.address))
 }
@@ -199,8 +209,8 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
             (Severity::Warning, "had no address".to_owned())
         } else if !before.is_subset(&after) {
             (Severity::Error, format!("ADDRESS CHANGED: {explain}"))
-        } else if let Some(served) = served {
-            check_announcement(&served, snapshot, &explain)
+        } else if let Some((served, service)) = served.zip(service) {
+            with_source_ranges(check_announcement(&served, snapshot, &explain), service)
         } else {
             (Severity::Error, format!("NOT SERVED: {explain}"))
         };

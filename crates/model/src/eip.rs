@@ -212,8 +212,8 @@ pub struct Eip {
     pub service_selector: Option<Selector>,
     /// `nodeSelector`; `None` when the field is absent.
     pub node_selector: Option<Selector>,
-    /// `enforceSelectors`.
-    pub enforce_selectors: bool,
+    /// `enforceSelectors`; `None` when the field is absent, which refuses only some new requests.
+    pub enforce_selectors: Option<bool>,
     /// `announcedServiceSelectors`. Speakers get no labels, so they ask [`Service::marks`] instead.
     pub announced_services: AnnouncedServices,
     /// `sharing`.

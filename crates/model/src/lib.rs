@@ -82,7 +82,7 @@ pub use pools::{EipIndex, Overlap, Pools};
 pub use probe::{FrameKind, HostFrame, NO_HOST_V4, NO_HOST_V6, Probe, ProbeKind};
 pub use reason::{Reason, Severity};
 pub use rules::{
-    FailoverPort, Hop, NeighborEntry, Outage, PROBE_PORT, PathProbe, PodFailover, ProbeTag, Rejected, Replies,
+    Closed, FailoverPort, Hop, NeighborEntry, Outage, PROBE_PORT, PathProbe, PodFailover, ProbeTag, Rejected, Replies,
     ReturnPath, RoutingNumbers, Rules,
 };
 pub use selector::{Operator, Requirement, Selector};

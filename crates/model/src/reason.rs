@@ -98,7 +98,7 @@ mod tests {
             BgpPasswordMissing BgpPeerDisabled BgpSessionDown BgpSessionFlapping ClockSkew ConflictingRequests \
             ConnectionNotVerified ControllerNotReady CopiedFromEip \
             CrdMissing DefaultRouteMissing DeletionBlocked DiscardRouteMissing \
-            DuplicateNeighbor DuplicateNodeAddress DuplicateRouterId EipExhausted EipNotFound EipOverlap \
+            DuplicateNeighbor DuplicateNodeAddress DuplicateRouterId EipAnnotation EipExhausted EipNotFound EipOverlap \
             EipUnavailable Established External ExternalIpConflict FieldIgnored Forbidden \
             FurtherAddressNotServed GatewayUnusable GracefulRestartDisabled InfrastructureAddress InterfaceDown \
             InterfaceNotFound InvalidField IpForwardingDisabled KubeProxyDown KubeProxyRulesMissing \

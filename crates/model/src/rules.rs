@@ -29,12 +29,23 @@ pub struct Rules {
     pub echo_address: Option<IpAddr>,
     /// `None` if nothing is rejected, because the objects may be out of date.
     pub rejected: Option<Rejected>,
+    /// `None` unless a Service refuses clients on a vip.
+    pub closed: Option<Closed>,
     /// `None` if no vip has a usable gateway.
     pub replies: Option<Replies>,
     /// `None` unless a Service has a pod on a node that is dead, or has just returned.
     pub pod_failover: Option<PodFailover>,
     /// The pods that pod failover has recently chosen for a UDP port of a vip, and that may be gone.
     pub removed_pods: Vec<(IpAddr, Port, SocketAddr)>,
+}
+
+/// Where new connections are refused, because of [`Service::refuses_clients_on`](crate::Service::refuses_clients_on).
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Closed {
+    /// Single ports, so that other Services on the address are not affected.
+    pub ports: Vec<(IpAddr, Port)>,
+    /// Whole addresses, whose ports are too many to list.
+    pub addresses: Vec<IpAddr>,
 }
 
 /// The ports for which this node chooses the pod instead of kube-proxy (`docs/design/pod-failover.md`).

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::well_known::annotation;
-use crate::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, ROUTE_RESTRICTIONS};
+use crate::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUESTED_EIP, ROUTE_RESTRICTIONS};
 use crate::{
     EipName, IpFamily, Labels, Prefix, Reason, Record, RequestDetails, RequestSource, ResourceVersion, ServiceId,
     Settings, WallTime,
@@ -184,6 +184,8 @@ pub struct Service {
     pub load_balancer_class: Option<String>,
     /// Annotation `lb.kubesphere.io/v1alpha1`.
     pub opt_in: OptIn,
+    /// True if the Service has OpenELB's annotation for an address, an Eip or a protocol, even an overridden one.
+    pub has_openelb_request: bool,
     /// The requested Eip, from [an annotation](crate::Request).
     pub wanted_eip: Option<EipName>,
     /// The annotation that `wanted_eip` comes from.
@@ -286,6 +288,28 @@ impl Service {
     #[must_use]
     pub fn admits_all_clients(&self, family: IpFamily) -> bool {
         self.source_ranges.is_none() || self.unrestricted_families.contains(&family)
+    }
+
+    /// True if `loadBalancerSourceRanges` restricts the other family, and has no range of this one. kube-proxy would
+    /// admit every client of this family.
+    ///
+    /// A list with a `/0` closes no family, because many charts have the default `0.0.0.0/0`.
+    #[must_use]
+    pub fn is_closed(&self, family: IpFamily) -> bool {
+        let ranges = self.source_ranges.as_deref().unwrap_or_default();
+        let restricts_other = |range: &Prefix| IpFamily::of(range.addr()) != family && range.prefix_len() > 0;
+        // `ranges` may lack a `/0` at the end of a long list.
+        !ranges.is_empty()
+            && ranges.iter().all(restricts_other)
+            && !self.admits_all_clients(family.choose(IpFamily::V6, IpFamily::V4))
+    }
+
+    /// True if the nodes refuse new connections to this address: its family is closed, and clients can fall back to
+    /// an address of the other family.
+    #[must_use]
+    pub fn refuses_clients_on(&self, address: IpAddr) -> bool {
+        let family = IpFamily::of(address);
+        self.is_closed(family) && self.addresses().any(|other| IpFamily::of(other) != family)
     }
 
     /// The key by which the Service shares an address without naming it.
@@ -408,11 +432,11 @@ impl Service {
         !self.is_load_balancer && self.ingress.is_empty() && self.external_ips.is_empty() && !has_traces
     }
 
-    /// True if the Service asks for this address, also through `spec.externalIPs`. Only then may it take the address
-    /// over from another host.
+    /// True if the Service asks for this address, also through `spec.externalIPs` or a restored record. Only then may
+    /// it take the address over from another host.
     #[must_use]
     pub fn asks_for(&self, address: IpAddr) -> bool {
-        self.requested.contains(&address) || self.external_ips.contains(&address)
+        self.requested.contains(&address) || self.external_ips.contains(&address) || self.marks(address).is_restored
     }
 
     /// Keeps only the fields that speakers read, so that changes of the others cause no decision on the nodes. `None`
@@ -427,10 +451,11 @@ impl Service {
             self.ports.split_off(&first_unread);
             self.port_names = self.port_names.into_iter().filter(|(port, _)| *port < first_unread).collect();
         }
+        let unannounced = self.addresses().filter(|address| self.is_marked_only_in_record(*address)).collect();
+        self.record = Record { unannounced, ..Record::of(self.record.allocated()) };
         self.trim_conditions();
         self.ingress.shrink_to_fit();
 
-        let record = Record::of(self.record.allocated());
         // A request matters to speakers only while its address is new.
         let requested = self.requested.iter().copied().filter(|address| self.marks(*address).is_unannounced).collect();
 
@@ -438,8 +463,8 @@ impl Service {
         let details = sharing_key.is_some().then(|| Box::new(RequestDetails { sharing_key, ..Default::default() }));
 
         Some(Self {
-            record,
             details,
+            has_openelb_request: false,
             uid: String::new(),
             version: ResourceVersion(0),
             status_writer: None,
@@ -456,9 +481,11 @@ impl Service {
     }
 
     fn trim_conditions(&mut self) {
-        // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, or that an
-        // address without an Eip has both protocols, is on a node, or is external.
-        let is_needed = !self.is_assigned() || self.shows_on_node() || self.shows_external();
+        // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, that a mark in
+        // the record counts, or that an address without an Eip has both protocols, is on a node, or is external.
+        let is_needed =
+            !self.is_assigned() || !self.record.unannounced.is_empty() || self.shows_on_node() || self.shows_external();
+        self.conditions.retain(|shown| shown.kind != REQUESTED_EIP);
         self.conditions.retain(|shown| shown.kind != ANNOUNCED || is_needed || shown.reason == Reason::Layer2AndBgp);
         self.conditions.shrink_to_fit();
 

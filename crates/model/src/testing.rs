@@ -33,6 +33,7 @@ pub(crate) fn service(vips: &[IpAddr]) -> Service {
         health_check_node_port: None,
         is_always_announced: false,
         has_affinity: false,
+        has_openelb_request: false,
         port_names: Box::default(),
         source_ranges: None,
         unrestricted_families: Box::default(),

@@ -23,6 +23,8 @@ pub mod annotation {
     pub const SHARING_KEY: &str = "ironlb.io/sharing-key";
     /// On a Service: the addresses that it requests from Calico, as a JSON list. ironlb only warns about it.
     pub const CALICO_ADDRESSES: &str = "projectcalico.org/loadBalancerIPs";
+    /// On a Service: the source ranges for cloud load balancers. ironlb only warns about it.
+    pub const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
 
     /// On a Service: selects its load balancer. See [`OptIn`](crate::OptIn).
     pub const OPT_IN: &str = "lb.kubesphere.io/v1alpha1";
@@ -118,6 +120,9 @@ pub mod condition {
     /// On a Service whose record lists an ignored or overridden request. Unlike the record, it outlasts
     /// `kubectl replace`.
     pub const REQUEST_IGNORED: &str = "ironlb.io/RequestIgnored";
+    /// On a Service with an address: the Eips that it named when it got the address. Unlike the record, it outlasts
+    /// `kubectl replace`.
+    pub const REQUESTED_EIP: &str = "ironlb.io/RequestedEip";
     /// On a Service whose Eip restricts its routes, or with an address in no Eip. It outlasts the Eip.
     pub const ROUTE_RESTRICTIONS: &str = "ironlb.io/RouteRestrictions";
     /// Of an Eip, BgpConf, BgpPeer or Speaker: it works. Only users read this condition, because it changes with other

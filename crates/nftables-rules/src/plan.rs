@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use ironlb_announce::{Memory, Vip, awaited, other_proxy, vips};
 use ironlb_model::{
-    AddressRange, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, is_link_local,
+    AddressRange, Closed, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, is_link_local,
 };
 
 use crate::draining::Rings;
@@ -83,6 +83,8 @@ impl RuleInputs<'_> {
             retried: (self.proxy == ProxyMode::Netfilter).then(|| self.retried_vips(vips, family)),
             echo_address: first_address(&external, family),
             rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
+            // Also with an old snapshot, because an outage of the API server must not open a Service.
+            closed: closed_ports(vips),
             replies: self.replies(family),
             vips: addresses,
             ..Rules::default()
@@ -188,13 +190,31 @@ fn of_family<'s, 'v>(vips: &'s [Vip<'v>], family: IpFamily) -> &'s [Vip<'v>] {
 /// The rules while OpenELB runs. Speakers notice its removal at different times, and the first one already needs the
 /// rings of all others.
 fn only_forwarding(rules: Rules) -> Rules {
-    Rules { retried: None, echo_address: None, rejected: None, replies: None, ..rules }
+    Rules { retried: None, echo_address: None, rejected: None, closed: None, replies: None, ..rules }
 }
 
 /// Link-local addresses are skipped.
 fn first_address(nics: &[&Interface], family: IpFamily) -> Option<IpAddr> {
     let prefixes = nics.iter().flat_map(|nic| &nic.prefixes).filter(|prefix| !is_link_local(prefix));
     prefixes.map(Prefix::addr).find(|address| IpFamily::of(*address) == family)
+}
+
+/// `None` if no Service refuses clients on these vips.
+fn closed_ports(vips: &[Vip<'_>]) -> Option<Closed> {
+    let mut closed = Closed::default();
+    for vip in vips {
+        let services = vip.holders.served.iter().map(|(service, _)| service);
+        let closing: Vec<_> = services.filter(|service| service.refuses_clients_on(vip.address)).collect();
+        let has_room = closed.ports.len() < MAX_ELEMENTS;
+        let fits = has_room && !closing.iter().any(|service| service.may_have_unread_ports());
+
+        if !fits && closing.len() == vip.holders.served.len() {
+            closed.addresses.push(vip.address);
+        } else if has_room {
+            closed.ports.extend(closing.iter().flat_map(|service| &service.ports).map(|port| (vip.address, *port)));
+        }
+    }
+    (closed != Closed::default()).then_some(closed)
 }
 
 /// A shared vip is visible to each source that one of its Services allows.

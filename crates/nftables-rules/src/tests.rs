@@ -1,4 +1,5 @@
 mod awaited;
+mod closed;
 mod pod_failover;
 mod reduced;
 

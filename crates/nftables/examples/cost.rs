@@ -32,8 +32,8 @@ fn compare(mut round: impl FnMut(usize)) -> [f64; 2] {
 fn main() {
     let sites = [IpFamily::V4; 2].map(Site::new);
     let (site, rules, start) = (&sites[1], sites[1].large_rules(), Instant::now());
-    // The first feature has a table only while a node is dead.
-    let [_, features @ ..] = Feature::ALL;
+    // The first two features have a table only while a node is dead, or a family is closed.
+    let [_, _, features @ ..] = Feature::ALL;
     let tables = features.map(|feature| site.load(1, "t", feature, &rules));
     println!("loading 10,000 addresses: {:?}", start.elapsed());
     let others = [2, 3].map(|n| site.load(n, "t", Feature::Forward, &site.rules(n)));

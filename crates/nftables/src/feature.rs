@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    FailoverPort, Hop, IpFamily, Outage, PROBE_PORT, PodFailover, Pool, Port, Rejected, Replies, ReturnPath, Rules,
-    Transport, successor,
+    Closed, FailoverPort, Hop, IpFamily, Outage, PROBE_PORT, PodFailover, Pool, Port, Rejected, Replies, ReturnPath,
+    Rules, Transport, successor,
 };
 use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, LocalOut, PostRouting, PreRouting};
 use netlink_packet_netfilter::nftables::Operator::{GreaterThan, LessThan};
@@ -112,6 +112,8 @@ const DNAT: u32 = 0x20;
 pub enum Feature {
     /// Pod failover: connections avoid the pods of dead nodes.
     Pods,
+    /// The node refuses new connections in an IP family that the source ranges of a Service lack.
+    Closed,
     /// Replies get the mark that routes them through the gateway of their Eip.
     Gateway,
     /// Connection draining: packets of unknown connections go to the next node.
@@ -127,13 +129,15 @@ pub enum Feature {
 impl Feature {
     /// All features, in the order for loading: clients wait for [`Feature::Pods`], and without [`Feature::Ping`],
     /// [`Feature::Reject`] rejects `ping`.
-    pub const ALL: [Self; 6] = [Self::Pods, Self::Gateway, Self::Forward, Self::Retry, Self::Ping, Self::Reject];
+    pub const ALL: [Self; 7] =
+        [Self::Pods, Self::Closed, Self::Gateway, Self::Forward, Self::Retry, Self::Ping, Self::Reject];
 
     /// The name in tables and messages.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Pods => "pods",
+            Self::Closed => "closed",
             Self::Gateway => "gateway",
             Self::Forward => "forward",
             Self::Retry => "retry",
@@ -156,6 +160,7 @@ impl Feature {
         }
         match self {
             Self::Pods => add_pod_rules(&mut table, rules.pod_failover.as_ref()?),
+            Self::Closed => add_closed_rules(&mut table, rules.closed.as_ref()?),
             Self::Gateway => add_gateway_rules(&mut table, rules.replies.as_ref()?),
             Self::Forward => add_forward_rules(&mut table, rules, rules.hops.as_ref()?),
             Self::Retry => add_retry_rules(&mut table, rules.retried.as_ref()?),
@@ -225,6 +230,25 @@ fn reset_dead_connections(table: &mut Table, ports: &[FailoverPort]) {
     let to_dead_pod = from_client.in_set(&TO_POD_KEY, "dead").not_in_set(&TO_POD_KEY, REPLYING);
     // Before routing, because the route to the pod may be gone.
     table.add_chain("translated", Some(AFTER_NAT), [tcp_reply, udp_reply, to_dead_pod.reset()]);
+}
+
+/// Answers with an error, so that a client tries the other family at once.
+fn add_closed_rules(table: &mut Table, Closed { ports, addresses }: &Closed) {
+    let family = table.family;
+    table.add_set("ports", &PORT_KEY, SetKind::Plain, ports.iter().map(port_element));
+    add_address_set(table, "addresses", addresses);
+
+    let arrival = Rule::new(family).in_set(&[InInterface], "external");
+    let to_port = arrival.clone().in_set(&PORT_KEY, "ports").goto("refuse");
+    let to_address = arrival.in_set(&[Destination], "addresses").goto("refuse");
+    table.add_chain("prerouting", Some(BEFORE_NAT), [to_port, to_address]);
+
+    // Other segments pass, because they may belong to an open connection of another node.
+    let syn = tcp(family).flags(SYN, SYN).reset();
+    // An open flow without replies is still `new`, but its entry is confirmed.
+    let [udp, sctp] = [UDP, SCTP]
+        .map(|protocol| in_state(family, NEW).is(Protocol, protocol).lacks(CtStatus, CONFIRMED).port_unreachable());
+    table.add_chain("refuse", None, [syn, udp, sctp]);
 }
 
 fn add_gateway_rules(table: &mut Table, replies: &Replies) {

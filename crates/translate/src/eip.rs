@@ -86,7 +86,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         node_addresses: node_addresses(*allow_node_addresses, &included, &mut problems),
         service_selector: problems.read_selector("spec.serviceSelector", service_selector.as_ref()),
         node_selector: problems.read_selector("spec.nodeSelector", node_selector.as_ref()),
-        enforce_selectors: enforce_selectors.unwrap_or(false),
+        enforce_selectors: *enforce_selectors,
         announced_services: announced_services(
             announced_service_selectors.as_deref().unwrap_or_default(),
             is_announced,

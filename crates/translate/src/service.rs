@@ -13,7 +13,7 @@ use ironlb_model::{
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 
-use crate::problems::Problems;
+use crate::problems::{Problems, non_blank};
 use crate::quote::quoted;
 use crate::{metadata, record};
 
@@ -24,11 +24,14 @@ const MAX_SOURCE_RANGES: usize = 128;
 /// The names of ironlb and OpenELB. OpenELB was called Porter, and then PorterLB.
 const OWN_NAMES: [&str; 5] = ["openelb", "ironlb", LOAD_BALANCER_CLASS, "porter", "porterlb"];
 
-const OWN_CONDITIONS: [&str; 5] = [
+const OPENELB_REQUESTS: [&str; 3] = [annotation::WANTED_ADDRESS, annotation::WANTED_EIP, annotation::PROTOCOL];
+
+const OWN_CONDITIONS: [&str; 6] = [
     condition::ADDRESS_ASSIGNED,
     condition::ANNOUNCED,
     condition::OPTED_IN,
     condition::REQUEST_IGNORED,
+    condition::REQUESTED_EIP,
     condition::ROUTE_RESTRICTIONS,
 ];
 
@@ -53,6 +56,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         is_load_balancer: spec.type_.as_deref() == Some("LoadBalancer"),
         load_balancer_class: spec.load_balancer_class.clone(),
         opt_in: opt_in(meta),
+        has_openelb_request: OPENELB_REQUESTS.iter().any(|name| metadata::annotation(meta, name).is_some()),
         wanted_eip: None,
         wanted_protocol: wanted_protocol(meta, &mut problems),
         overruled_request: None,
@@ -97,7 +101,19 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     if let Some(of_calico) = calico_request(meta) {
         read.details.get_or_insert_default().of_calico = of_calico;
     }
+    if ranges.is_none() {
+        // Last, because the Event of a Service shows its last issue, and this one concerns its security.
+        report_source_ranges_annotation(meta, &mut problems);
+    }
     (read, problems.issues)
+}
+
+fn report_source_ranges_annotation(meta: &ObjectMeta, problems: &mut Problems) {
+    problems.report_no_effect(
+        &metadata::annotation_path(annotation::SOURCE_RANGES),
+        non_blank(metadata::annotation(meta, annotation::SOURCE_RANGES)).is_some(),
+        "kube-proxy ignores it, so every client is admitted; put the ranges into spec.loadBalancerSourceRanges",
+    );
 }
 
 /// Calico accepts one address of each family.
@@ -173,9 +189,17 @@ fn status_writer(meta: &ObjectMeta) -> Option<String> {
     last.manager.clone()
 }
 
-/// The API server accepts spaces around a range.
+/// Reads a range as kube-proxy does: with spaces around it, leading zeros, or IPv4 in IPv6 form.
+fn source_range(text: &str) -> Option<Prefix> {
+    let (written, length) = text.trim().split_once('/')?;
+    let address = parse_stored(written)?;
+    let mapped_bits = if address.is_ipv4() && written.contains(':') { 96 } else { 0 };
+    let length = length.parse::<u8>().ok()?.checked_sub(mapped_bits)?;
+    Some(Prefix::new(address, length).ok()?.trunc())
+}
+
 fn source_ranges(texts: &[String]) -> Box<[Prefix]> {
-    let ranges = texts.iter().filter_map(|text| Some(text.trim().parse::<Prefix>().ok()?.trunc()));
+    let ranges = texts.iter().filter_map(|text| source_range(text));
     let (v4, v6): (Vec<_>, Vec<_>) = ranges.partition(|range| range.addr().is_ipv4());
     [v4, v6].into_iter().flat_map(|of_family| of_family.into_iter().take(MAX_SOURCE_RANGES)).collect()
 }

@@ -220,6 +220,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         health_check_node_port: None,
         is_always_announced: false,
         has_affinity: false,
+        has_openelb_request: false,
         port_names: Box::default(),
         source_ranges: None,
         unrestricted_families: Box::default(),

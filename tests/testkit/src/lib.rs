@@ -83,6 +83,7 @@ pub fn service(id: &str) -> Service {
         health_check_node_port: None,
         is_always_announced: false,
         has_affinity: false,
+        has_openelb_request: false,
         port_names: Box::default(),
         source_ranges: None,
         unrestricted_families: Box::default(),
@@ -103,7 +104,7 @@ pub fn service(id: &str) -> Service {
 pub fn mark_unannounced(service: &mut Service) {
     let marks = ironlb_model::Marks { is_unannounced: true, ..Default::default() };
     let entries: Vec<String> = service.addresses().filter_map(|address| marks.entry(address, "")).collect();
-    remove_address_marks(service);
+    service.conditions.retain(|condition| condition.kind != ROUTE_RESTRICTIONS);
     service.conditions.push(Condition {
         kind: ROUTE_RESTRICTIONS.into(),
         status: ConditionStatus::True,
@@ -115,6 +116,7 @@ pub fn mark_unannounced(service: &mut Service) {
 /// Makes the addresses of the Service count as announced, and as not hidden.
 pub fn remove_address_marks(service: &mut Service) {
     service.conditions.retain(|condition| condition.kind != ROUTE_RESTRICTIONS);
+    service.record.unannounced.clear();
 }
 
 /// Builder methods for a [`Service`], so that a test names only the fields that matter.

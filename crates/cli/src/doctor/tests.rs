@@ -493,6 +493,10 @@ fn problems_of_services_are_found() {
         (with_conditions("Service web", &[assigned("False", "NoFreeAddress"), announced("False", "NoEndpoints")]), ""),
         (json!({"Service other": {"spec": {"externalIPs": ["192.0.2.100"]}}}), "Error ExternalIpConflict"),
         (allows(vec!["fd00::/64"]), "Warning SourceRangesIncomplete"),
+        (
+            json!({"Service web": {"status": null, "metadata": {"annotations": null}, "spec": {"loadBalancerSourceRanges": ["fd00::/64"]}}}),
+            "Error SourceRangesIncomplete",
+        ),
         (allows([vec!["fd00::/64"; 200], vec!["10.0.0.0/8"]].concat()), ""),
         (opts_in("ironlb"), "Error InvalidField"),
         (opts_in("IronLB"), "Error NotServed"),

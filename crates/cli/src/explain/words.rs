@@ -212,6 +212,7 @@ fn not_offered(why: NotOffered, report: &EipReport) -> String {
         }
         NotOffered::OtherNamespaces => "it is bound to other namespaces".to_owned(),
         NotOffered::OtherServices => "its spec.serviceSelector does not match the Service's labels".to_owned(),
+        NotOffered::OthersBound => "other Eips are bound to the Service".to_owned(),
         NotOffered::OtherProtocol => {
             format!("its protocol is {}, and the Service requests another", report.eip.protocols())
         }

@@ -57,13 +57,23 @@ fn address_is_marked_and_recorded_until_a_node_announces_it() {
     let recorded = |service: &mut Service| service.record = record(&[VIP]);
     let copied = |service: &mut Service| service.record = Record { unannounced: ips(&[VIP]), ..record(&[VIP]) };
     let marked = || service("n/s").holds(&[VIP]).with(mark_unannounced);
+    let stored = |status| {
+        let announced = condition(ANNOUNCED, status, "AddressConflict", String::new());
+        service("n/s").holds(&[VIP]).with(copied).with(|s| s.conditions = vec![announced])
+    };
     let row = |name, service, is_unannounced| Row { name, service, has_eip: true, is_answered: false, is_unannounced };
     let rows = [
         row("allocated", service("n/s"), true),
         row("adopted", service("n/s").holds(&[VIP]), false),
         row("replaced before its first announcement", marked(), true),
         row("only the record lists it", service("n/s").holds(&[VIP]).with(copied), false),
-        row("restored", service("n/s").with(recorded), false),
+        row("restored", service("n/s").with(recorded), true),
+        row("cleared by another controller", with_reason(service("n/s"), "Assigned", 1).with(recorded), false),
+        row("cleared by the former load balancer", service("n/s").with(|s| s.record.inherited = ips(&[VIP])), false),
+        Row { is_answered: true, ..row("restored while a node answers", service("n/s").with(recorded), false) },
+        row("stored in the record alone", stored(ConditionStatus::False), true),
+        row("an old record of an announced address", stored(ConditionStatus::True), false),
+        Row { is_answered: true, ..row("stored, and answered by now", stored(ConditionStatus::False), false) },
         row("restored before its first announcement", service("n/s").with(copied), true),
         Row { is_answered: true, ..row("announced", marked(), false) },
         Row { has_eip: false, ..row("the Eip is deleted", marked().with(copied), true) },
@@ -77,9 +87,23 @@ fn address_is_marked_and_recorded_until_a_node_announces_it() {
 
         let ServiceProjection { record, conditions, .. } = projected(&site).unwrap();
 
-        assert_eq!(Service { conditions, ..service }.marks(ip(VIP)).is_unannounced, is_unannounced, "{name}");
+        assert_eq!(
+            Service { conditions, record: Record::default(), ..service }.marks(ip(VIP)).is_unannounced,
+            is_unannounced,
+            "{name}"
+        );
         assert_eq!(record.unannounced.contains(&ip(VIP)), is_unannounced, "{name}");
     }
+}
+
+#[test]
+fn address_that_a_served_service_adds_to_its_record_is_probed() {
+    let served = with_reason(service("n/s").holds(&["10.0.0.1"]), "Assigned", 1);
+    let edited = served.with(|s| s.record = record(&["10.0.0.1", "10.0.0.2"]));
+
+    let shown = projected(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[edited])).unwrap();
+
+    assert_eq!(shown.record.unannounced, ips(&["10.0.0.2"]));
 }
 
 #[test]

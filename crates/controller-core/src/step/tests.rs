@@ -6,6 +6,7 @@ mod eip_edits;
 mod hidden;
 mod lagging;
 mod node_addresses;
+mod replaced;
 mod restore;
 mod settings;
 mod several_addresses;
@@ -150,6 +151,22 @@ fn openelb_after_the_take_over_is_reported_and_takes_no_address() {
 }
 
 #[test]
+fn event_about_openelb_names_the_services_that_the_take_over_would_expose() {
+    let plain = |id| service(id).with(|s| s.opt_in = OptIn::Absent);
+    let services = [plain("n/private"), plain("n/served").holds(&["10.0.0.1"]), service("n/annotated")];
+    let mut site = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &services);
+    site.openelb = vec!["DaemonSet".to_owned()];
+    let mut memory = memory();
+    let mut message =
+        |site: &Snapshot| warnings(&[step(site, &mut memory, seconds(1))]).next().unwrap().message.clone();
+
+    assert!(message(&site).starts_with("OpenELB is still in this cluster"));
+
+    site.settings.service_selection = ironlb_model::ServiceSelection::All;
+    assert!(message(&site).contains("leaves pending (n/private), "));
+}
+
+#[test]
 fn nothing_is_written_while_openelb_runs() {
     let mut snapshot = snapshot(
         &[eip("a", "10.0.0.1").default_eip().with(|e| e.has_openelb_finalizer = true)],
@@ -189,7 +206,7 @@ fn nothing_is_written_while_openelb_runs() {
 fn admitting_one_service_sends_no_event_to_the_others() {
     let labeled = Selector::labels([("admit".to_owned(), "yes".to_owned())].into());
     let strict =
-        eip("a", "10.0.0.1-10.0.0.9").with(|e| (e.enforce_selectors, e.service_selector) = (true, Some(labeled)));
+        eip("a", "10.0.0.1-10.0.0.9").with(|e| (e.enforce_selectors, e.service_selector) = (Some(true), Some(labeled)));
     let services = [
         service("n/a").holds(&["10.0.0.1"]),
         service("n/b").holds(&["10.0.0.2"]),
@@ -653,7 +670,7 @@ fn restored_service_waits_five_minutes_for_the_eip_of_its_address() {
 /// The Service names `first`, the user edits the Eips, and then the Service names `second`. Each round has a new
 /// leader.
 #[test]
-fn replace_keeps_the_addresses_and_a_second_edit_moves_them_as_apply_does() {
+fn replace_moves_the_addresses_as_apply_does_after_edits_of_the_eips() {
     let id = ServiceId::new("n", "s");
     let (a, b) = ("10.0.0.1,fd00::1", "10.0.0.10,fd00::10");
     let edits: [&[(&str, &str)]; 5] = [
@@ -690,15 +707,8 @@ fn replace_keeps_the_addresses_and_a_second_edit_moves_them_as_apply_does() {
             };
             let (held, applied) = (now.services[&id].ingress.clone(), edited(&mut now.clone(), second));
             remove_marks(Arc::make_mut(now.services.get_mut(&id).unwrap()));
-            assert_eq!(edited(&mut now, second), held, "{first:?}, {edit:?}, {second:?}");
-
-            if applied != held {
-                let message = &now.services[&id].condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().message;
-                assert!(message.contains("then set the annotation again"), "{message}");
-                edited(&mut now, "");
-                assert_eq!(edited(&mut now, second), applied, "{first:?}, {edit:?}, {second:?}");
-                moved += 1;
-            }
+            assert_eq!(edited(&mut now, second), applied, "{first:?}, {edit:?}, {second:?}");
+            moved += usize::from(applied != held);
         }
     }
 

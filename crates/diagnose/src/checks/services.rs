@@ -14,6 +14,13 @@ use crate::service::{ServiceState, incomplete_source_ranges, private_class_advic
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+    // Also those of other load balancers, because a hand-over changes who reaches them.
+    for service in snapshot.services.values().filter(|service| service.is_load_balancer) {
+        if let Some(message) = incomplete_source_ranges(service, service.was_served()) {
+            found.add(Reason::SourceRangesIncomplete, ObjectRef::Service(service.id.clone()), message);
+        }
+    }
+
     // The conditions then show only effects of the missing CRD, and their advice would mislead.
     if ironlb.missing.iter().any(|missing| missing.absent_crd().is_some()) {
         return;
@@ -24,9 +31,6 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         add_conditions(&state, ironlb, found);
 
         let service = &state.service;
-        if let Some(message) = incomplete_source_ranges(service) {
-            found.add(Reason::SourceRangesIncomplete, ObjectRef::Service(service.id.clone()), message);
-        }
         check_ports(service, snapshot, found);
         check_nodes_of_pods(&state, snapshot, found);
         let mut eips = service.addresses().filter_map(|address| pools.eip_of(address, &service.id));
@@ -81,6 +85,10 @@ fn add_conditions(state: &ServiceState, ironlb: &Installation, found: &mut Findi
     if awaits_write && let Some(refusal) = ironlb.refusals.get(&object) {
         let message = format!("{refusal}; meanwhile no other Service gets {}", named(state.unwritten.iter()));
         found.add(Reason::StatusNotWritten, &object, if state.unwritten.is_empty() { refusal } else { &message });
+    } else if state.assigned.reason == Reason::SourceRangesIncomplete && state.assigned.status != ConditionStatus::True
+    {
+        // The reason is only a warning for a Service that has its addresses.
+        found.add_as(Severity::Error, Reason::SourceRangesIncomplete, &object, &state.assigned.message);
     } else {
         found.add_condition(&object, &state.assigned);
     }

@@ -55,10 +55,10 @@ fn each_eip_is_listed_in_the_order_of_the_search() {
             "bound-a Bound 1/1 NoFreeAddress",
             "c-disabled Bound 0/4 EipUnavailable",
             "bound-b Bound 0/4 Gives 10.0.1.0",
-            "default Default 0/4 AfterOffer Bound",
-            "plain Open 0/4 AfterOffer Bound",
+            "default - 0/4 OthersBound",
             "elsewhere - 0/4 OtherNamespaces",
             "labeled - 0/4 OtherServices",
+            "plain - 0/4 OthersBound",
             "quiet - 0/4 OnRequestOnly",
         ]
     );
@@ -72,7 +72,7 @@ fn each_eip_is_listed_in_the_order_of_the_search() {
 
     let keeps = service("n/s").holds(&["10.0.6.2"]);
     let keeps = results(&snapshot(&pools, &[keeps]), "n/s");
-    assert!(keeps.contains(&"plain Open 1/4 Holds [10.0.6.2]".to_owned()), "{keeps:?}");
+    assert!(keeps.contains(&"plain - 1/4 Holds [10.0.6.2]".to_owned()), "{keeps:?}");
     assert_eq!(keeps.iter().filter(|line| line.ends_with("NotAsked")).count(), 7);
 
     // The rule of OpenELB 0.5, and a default Eip that is skipped because it has the wrong family.

@@ -65,10 +65,12 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::UnservedWithoutEip { .. } => 52,
         RefusalCause::UnservedOverLimit { .. } => 53,
         RefusalCause::NoRoomForFamily { .. } => 54,
+        RefusalCause::EipForOtherNamespaces { .. } => 55,
+        RefusalCause::FamilyClosed { .. } => 56,
     }
 }
 
-const COUNT: usize = 55;
+const COUNT: usize = 57;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -165,6 +167,8 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::UnservedWithoutEip { addresses: vec![address] },
         RefusalCause::UnservedOverLimit { addresses: vec![address] },
         RefusalCause::NoRoomForFamily { family },
+        RefusalCause::EipForOtherNamespaces { eip: eip() },
+        RefusalCause::FamilyClosed { family },
         RefusalCause::RequestIgnored { by: RequestSource::Annotation(0), requested: vec![address] },
         RefusalCause::RequestsDisagree { counts: RequestSource::Annotation(0), ignored: RequestSource::LoadBalancerIp },
         RefusalCause::SecondFamilyMissing {

@@ -22,7 +22,7 @@ fn notes(plan: &Plan, id: &str) -> String {
 #[test]
 fn entry_blocks_only_an_address_that_its_namespace_could_get() {
     let pool = || eip("a", "10.0.0.1-10.0.0.4").default_eip();
-    let enforced = || pool().for_namespace("n").with(|e| e.enforce_selectors = true);
+    let enforced = || pool().for_namespace("n").with(|e| e.enforce_selectors = Some(true));
     let s = || service("n/s");
     let lost = s().with(|s| s.record = record(&["10.0.0.2"]));
 

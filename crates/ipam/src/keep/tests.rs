@@ -24,7 +24,7 @@ fn held_address_stays_after_any_change_of_its_eip() {
         }),
         ("enforced", |e| {
             e.namespaces.insert("elsewhere".into());
-            e.enforce_selectors = true;
+            e.enforce_selectors = Some(true);
         }),
         ("only on request", |e| e.auto_assign = false),
         ("excluded", |e| e.pool = Pool::new(&ranges("10.0.0.1-10.0.0.9"), &ranges("10.0.0.5"))),
@@ -565,7 +565,7 @@ fn request_for_calico_is_reported_until_the_service_has_the_address() {
 }
 
 /// The Service n/a has an address of an Eip that is now only for another namespace.
-fn after_revocation(enforce_selectors: bool, holder: Service) -> Snapshot {
+fn after_revocation(enforce_selectors: Option<bool>, holder: Service) -> Snapshot {
     let public = eip("public", "10.0.0.1-10.0.0.9").with(|eip| {
         eip.namespaces = ["other".into()].into();
         eip.enforce_selectors = enforce_selectors;
@@ -579,7 +579,7 @@ fn only_verdict(snapshot: &Snapshot) -> Verdict {
 
 #[test]
 fn service_that_its_eip_now_refuses_keeps_its_address_and_says_so() {
-    let verdict = only_verdict(&after_revocation(true, service("n/a")));
+    let verdict = only_verdict(&after_revocation(Some(true), service("n/a")));
 
     assert_eq!(Vec::from_iter(verdict.addresses()), ips(&["10.0.0.1"]));
     assert_eq!(verdict.reason().name(), "NoLongerAdmitted");
@@ -590,16 +590,19 @@ fn service_that_its_eip_now_refuses_keeps_its_address_and_says_so() {
 fn refused_service_that_names_its_eip_is_told_to_name_another() {
     let holder = service("n/a").with(|s| s.wanted_eip = Some("public".into()));
 
-    let advice = only_verdict(&after_revocation(true, holder)).advice.unwrap();
+    let advice = only_verdict(&after_revocation(Some(true), holder)).advice.unwrap();
 
     assert!(advice.contains("name an Eip that admits"), "{advice}");
 }
 
 #[test]
 fn selectors_cause_no_warning_unless_they_are_enforced_and_the_namespace_is_known() {
-    assert_eq!(only_verdict(&after_revocation(false, service("n/a"))).reason(), Reason::Assigned);
+    for enforce in [None, Some(false)] {
+        let holder = service("n/a").eip("public").with(|s| s.opt_in = OptIn::Ours);
+        assert_eq!(only_verdict(&after_revocation(enforce, holder)).reason(), Reason::Assigned, "{enforce:?}");
+    }
 
-    let mut unknown = after_revocation(true, service("n/a"));
+    let mut unknown = after_revocation(Some(true), service("n/a"));
     unknown.namespaces.clear();
     assert_eq!(only_verdict(&unknown).reason(), Reason::Assigned);
 }
@@ -607,11 +610,11 @@ fn selectors_cause_no_warning_unless_they_are_enforced_and_the_namespace_is_know
 #[test]
 fn warning_about_selectors_hides_no_other_reason() {
     let holder = service("n/a").with(|s| s.wanted_eip = Some("private".into()));
-    let mut site = after_revocation(false, holder.clone());
+    let mut site = after_revocation(Some(false), holder.clone());
     let other_reason = only_verdict(&site).reason();
     assert_ne!(other_reason, Reason::Assigned);
 
-    site = after_revocation(true, holder);
+    site = after_revocation(Some(true), holder);
 
     assert_eq!(only_verdict(&site).reason(), other_reason);
 }

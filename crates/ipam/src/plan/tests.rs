@@ -162,7 +162,7 @@ fn address_of_a_lost_status_comes_back_even_if_a_request_is_refused() {
 #[test]
 fn write_in_flight_blocks_only_an_address_that_its_service_may_get() {
     let pool = || eip("a", "10.0.0.1-10.0.0.9");
-    let for_shop = pool().for_namespace("n").with(|e| e.enforce_selectors = true);
+    let for_shop = pool().for_namespace("n").with(|e| e.enforce_selectors = Some(true));
 
     for (what, pool, wanted) in [
         ("the tenant may have both", pool(), "10.0.0.3"),

@@ -1,5 +1,7 @@
 //! A row for each rule of precedence.
 
+mod exposure;
+
 use std::cmp::Ordering;
 
 use ironlb_model::{Announcement, Eip, Namespace, Selector, ServiceSelection, WallTime};
@@ -80,7 +82,7 @@ fn named_eip_comes_first() {
         eip("going", "10.0.4.0/24").with(|e| e.deleting = true),
         eip("broken", ""),
         eip("six", "fd00::/120"),
-        eip("strict", "10.0.5.0/24").for_namespace("m").with(|e| e.enforce_selectors = true),
+        eip("strict", "10.0.5.0/24").for_namespace("m").with(|e| e.enforce_selectors = Some(true)),
         eip("loose", "10.0.6.0/24").for_namespace("m"),
     ];
 
@@ -109,7 +111,7 @@ fn request_goes_to_the_eip_with_the_address() {
         eip("going", "10.0.4.0/24").with(|e| e.deleting = true),
         eip("shy", "10.0.2.0/24").with(|e| e.avoid_buggy_ips = true),
         eip("quiet", "10.0.5.0/24").with(|e| e.auto_assign = false),
-        eip("strict", "10.0.6.0/24").for_namespace("m").with(|e| e.enforce_selectors = true),
+        eip("strict", "10.0.6.0/24").for_namespace("m").with(|e| e.enforce_selectors = Some(true)),
         eip("loose", "10.0.7.0/24").for_namespace("m"),
         eip("six", "fd00::/120"),
     ];
@@ -311,7 +313,7 @@ fn restored_service_waits_for_its_address_unless_the_user_names_another_eip() {
 fn enforced_service_selector_refuses_requests_without_the_labels() {
     let eips = [eip("strict", "10.0.0.1").with(|e| {
         e.service_selector = Some(Selector::labels([("tier".to_owned(), "edge".to_owned())].into()));
-        e.enforce_selectors = true;
+        e.enforce_selectors = Some(true);
     })];
 
     for unlabeled in [service("n/s").eip("strict"), service("n/s").requested(&["10.0.0.1"])] {

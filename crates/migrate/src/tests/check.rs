@@ -80,6 +80,20 @@ fn service_that_its_pool_refuses_is_a_warning_that_hides_no_error() {
 }
 
 #[test]
+fn address_of_a_family_without_source_ranges_fails_the_check() {
+    for (range, wanted) in [("2001:db8::/32", "AT RISK: SourceRangesIncomplete"), ("192.0.2.0/24", "same")] {
+        let mut site = snapshot(&[POOL], &[], &["a/x 1 192.0.2.7 -"]);
+        for service in site.services.values_mut() {
+            Arc::make_mut(service).source_ranges = Some([range.parse().unwrap()].into());
+        }
+
+        let rows = before(&Record::default().renewed(&site, None), site);
+
+        assert_rows(range, &rows, &[wanted]);
+    }
+}
+
+#[test]
 fn before_the_migration_each_change_is_named() {
     const SHARED: [&str; 2] = ["a/x 1 192.0.2.1 192.0.2.1", "b/x 2 192.0.2.1 192.0.2.1"];
     const KEYED: [&str; 2] = ["a/x 1 192.0.2.1 key", "b/x 2 192.0.2.1 key"];

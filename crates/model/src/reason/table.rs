@@ -97,8 +97,9 @@ reasons! {
             "migration-from-openelb.md";
         OtherLoadBalancer: Error, "Another load balancer also serves the Service, or has written its address.",
             "Follow the message so that only one load balancer serves the Service.", "other-load-balancers.md";
-        SourceRangesIncomplete: Warning, "`loadBalancerSourceRanges` has no range for one IP family of the Service, so \
-             kube-proxy admits every client of that family.",
+        SourceRangesIncomplete: Warning, "`loadBalancerSourceRanges` has no range for one IP family of the Service. The \
+             Service gets no new address of that family, and an address that it has admits either no client or every \
+             client.",
             "Add the ranges of that family to `spec.loadBalancerSourceRanges`.",
             "services.md#networkpolicy-and-loadbalancersourceranges";
         OtherLoadBalancerFound: Warning, "Another load balancer serves Services without a class, so ironlb would not \
@@ -212,7 +213,7 @@ reasons! {
             "Correct the gateway or the node as described in the message.",
             "return-path.md#requirements";
         NftablesRulesMissing: Warning, "The node announces its addresses, but lacks connection draining, pod \
-             failover, SYN retry or ping.",
+             failover, SYN retry, ping, or the refusal of an IP family without source ranges.",
             "Follow the instructions in the message. This is normal without kube-proxy.",
             "connections.md";
         NftablesRulesStuck: Warning, "The node announces its addresses, but no longer updates its nftables rules. Old \
@@ -349,9 +350,12 @@ reasons! {
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, \
              so that ironlb can detect when it changes.",
             "";
+        EipAnnotation: Info, "The condition `ironlb.io/RequestedEip` records the Eips that the Service named when it \
+             got its addresses, so that ironlb can detect a change after `kubectl replace`.",
+            "";
         CopiedFromEip: Info, "The condition `ironlb.io/RouteRestrictions` records whether an address is hidden, not \
-             announced yet, not served or in no Eip. It also has the peers and communities of the Eip, so that they still apply if \
-             the Eip is deleted.",
+             announced yet, restored, not served or in no Eip. It also has the peers and communities of the Eip, so \
+             that they still apply if the Eip is deleted. An empty list of peers means that no router gets the address.",
             "",
             "eip.md#move-addresses-to-another-eip";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select \

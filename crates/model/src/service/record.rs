@@ -20,7 +20,7 @@ pub struct Record {
     /// user copies it to ironlb's annotation, because a new name for an old request must move no address.
     pub overridden: Vec<String>,
     /// The `addresses` that no node has announced yet. This is a copy of [`Marks::is_unannounced`](crate::Marks), and
-    /// counts only for an address that returns after the status was lost.
+    /// counts only for an address that returns after the status was lost, or while `Announced` is `False`.
     pub unannounced: Vec<IpAddr>,
     /// The addresses that another load balancer gave the Service. Its controller may clear the status while it is
     /// removed. At most [`Self::MAX_ADDRESSES`].

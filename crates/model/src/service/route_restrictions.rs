@@ -6,14 +6,14 @@
 //! message has one entry for each address, and later versions must be able to read it:
 //!
 //! ```text
-//! 192.0.2.7 peers=inside,lab communities=65535:65281; 2001:db8::7 hidden=true unannounced=true largeCommunities=64496:1:2
+//! 192.0.2.7 peers=inside,lab communities=65535:65281; 2001:db8::7 hidden=true unannounced=true restored=true peers=
 //! ```
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::well_known::condition::ROUTE_RESTRICTIONS;
-use crate::{Advertisement, RouteSettings, Service};
+use crate::well_known::condition::{ANNOUNCED, ROUTE_RESTRICTIONS};
+use crate::{Advertisement, ConditionStatus, RouteSettings, Service};
 
 /// The most bytes of one list. Chosen: about 60 peers fit, each speaker keeps the message of each Service, and the
 /// communities fit into one UPDATE.
@@ -23,6 +23,8 @@ const HIDDEN: &str = "hidden=true";
 const UNANNOUNCED: &str = "unannounced=true";
 const UNSERVED: &str = "unserved=true";
 const WITHOUT_EIP: &str = "withoutEip=true";
+/// A new mark must come last, because a reader stops at the first field that it does not know.
+const RESTORED: &str = "restored=true";
 
 /// What the controller has recorded about one address of a Service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -42,6 +44,9 @@ pub struct Marks {
     /// True if ironlb serves the address, although it is in no Eip. An old manifest can replace the record, and no Eip
     /// could then adopt the address again.
     pub is_without_eip: bool,
+    /// True if `is_unannounced`, and that follows from the record. Clients may know such an address, so it waits for
+    /// another host like a requested one, and is never replaced.
+    pub is_restored: bool,
 }
 
 impl Marks {
@@ -54,6 +59,7 @@ impl Marks {
             (self.is_unannounced, UNANNOUNCED),
             (self.is_unserved, UNSERVED),
             (self.is_without_eip, WITHOUT_EIP),
+            (self.is_restored, RESTORED),
             (!restrictions.is_empty(), restrictions),
         ];
         let fields: Vec<&str> = all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, field)| field).collect();
@@ -66,7 +72,8 @@ impl Marks {
         let is_unannounced = take_field(&mut fields, UNANNOUNCED);
         let is_unserved = take_field(&mut fields, UNSERVED);
         let is_without_eip = take_field(&mut fields, WITHOUT_EIP);
-        (Self { is_hidden, is_unannounced, is_unserved, is_without_eip }, fields)
+        let is_restored = take_field(&mut fields, RESTORED);
+        (Self { is_hidden, is_unannounced, is_unserved, is_without_eip, is_restored }, fields)
     }
 }
 
@@ -78,6 +85,9 @@ fn take_field(fields: &mut &str, field: &str) -> bool {
 }
 
 impl RouteSettings {
+    /// The restrictions of an address that no peer may get.
+    pub const NO_PEERS: &str = "peers=";
+
     /// An entry without its address: the peers that any advertisement allows, and the communities that all have.
     ///
     /// It is empty if that restricts nothing. A list that is too long keeps the peers for which `exists` is true, and
@@ -108,10 +118,23 @@ impl RouteSettings {
 }
 
 impl Service {
-    /// The marks of this address in the condition.
+    /// The marks of this address.
     #[must_use]
     pub fn marks(&self, address: IpAddr) -> Marks {
-        Marks::split(self.recorded_fields(address)).0
+        let (marks, _) = Marks::split(self.recorded_fields(address));
+        if self.is_marked_only_in_record(address) {
+            // The record may also come from an old manifest, so it must not cause the replacement of an address.
+            return Marks { is_unannounced: true, is_restored: true, ..marks };
+        }
+        marks
+    }
+
+    /// True if the record lists the address as unannounced, `Announced` agrees, and the condition lacks that mark.
+    /// Stored Services can have this form.
+    pub(crate) fn is_marked_only_in_record(&self, address: IpAddr) -> bool {
+        self.record.unannounced.contains(&address)
+            && self.condition(ANNOUNCED).is_some_and(|shown| shown.status == ConditionStatus::False)
+            && !Marks::split(self.recorded_fields(address)).0.is_unannounced
     }
 
     /// The restrictions of this address in the condition, in the form of [`RouteSettings::restrictions`].

@@ -1,5 +1,6 @@
 //! What a client sees with each table in the kernel, for both families.
 
+mod closed;
 mod gateway;
 mod hostile;
 mod pod_failover;

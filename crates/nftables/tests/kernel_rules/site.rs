@@ -10,8 +10,8 @@ use std::thread;
 use std::time::Duration;
 
 use ironlb_model::{
-    FailoverPort, Hop, IpFamily, Outage, PodFailover, Port, Rejected, Replies, ReturnPath, RoutingNumbers, Rules,
-    Transport,
+    Closed, FailoverPort, Hop, IpFamily, Outage, PodFailover, Port, Rejected, Replies, ReturnPath, RoutingNumbers,
+    Rules, Transport,
 };
 use ironlb_nftables::{Feature, LoadedTable};
 use nix::sched::{CloneFlags, setns, unshare};
@@ -157,6 +157,10 @@ impl Site {
             retried: Some(vec![vip]),
             echo_address: Some(self.address(0, n)),
             rejected: Some(Rejected { open_ports, drops_returned: true, ..Rejected::default() }),
+            closed: Some(Closed {
+                ports: vec![(vip, Port { transport: Transport::Udp, number: 53 })],
+                addresses: vec![],
+            }),
             replies: Some(Replies { paths: vec![path], nodes: [next].into(), numbers: RoutingNumbers::DEFAULT }),
             pod_failover: Some(PodFailover { masquerade_mark: 0x4000, ports: vec![self.failover_port(n)] }),
             ..Rules::default()

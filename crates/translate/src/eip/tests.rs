@@ -52,7 +52,7 @@ fn an_eip_of_openelb_is_read() {
             node_addresses: [].into(),
             service_selector: None,
             node_selector: None,
-            enforce_selectors: false,
+            enforce_selectors: None,
             announced_services: AnnouncedServices::All,
             sharing: Sharing::Namespace,
             routes: RouteSettings::default(),
@@ -80,7 +80,7 @@ fn every_field_of_ironlb_is_read() {
     assert_eq!(ranges(&read.span), ["192.0.2.0-192.0.2.7"]);
     assert!(!read.auto_assign);
     assert!(read.avoid_buggy_ips);
-    assert!(read.enforce_selectors);
+    assert_eq!(read.enforce_selectors, Some(true));
     assert!(read.disabled);
     assert_eq!(read.conflict_detection, ConflictDetection::Warn);
     assert_eq!(read.announcement, Announcement::Bgp);

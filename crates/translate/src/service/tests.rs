@@ -67,6 +67,7 @@ fn the_service_of_the_quick_start_is_read() {
             health_check_node_port: Some(30123),
             is_always_announced: false,
             has_affinity: true,
+            has_openelb_request: true,
             source_ranges: None,
             unrestricted_families: Box::default(),
             ports: [Port { transport: Transport::Tcp, number: 80 }, Port { transport: Transport::Udp, number: 53 }]
@@ -301,5 +302,42 @@ fn a_family_is_unrestricted_only_if_kube_proxy_admits_all_its_clients() {
 
         assert_eq!(service.admits_all_clients(IpFamily::V4), admits_all_v4, "{ranges:?}");
         assert_eq!(service.admits_all_clients(IpFamily::V6), admits_all_v6, "{ranges:?}");
+    }
+}
+
+#[test]
+fn family_is_closed_if_only_the_other_one_has_ranges_and_none_is_a_default_route() {
+    let after_many = |last| [vec!["192.0.2.0/24"; MAX_SOURCE_RANGES], vec![last]].concat();
+    for (ranges, closed) in [
+        (vec![], None),
+        (vec!["192.0.2.0/24"], Some(IpFamily::V6)),
+        (vec![" 192.000.002.0/24 "], Some(IpFamily::V6)),
+        (vec!["::ffff:192.0.2.0/120"], Some(IpFamily::V6)),
+        (vec!["2001:db8::/32"], Some(IpFamily::V4)),
+        (vec!["192.0.2.0/24", "::1/128"], None),
+        (vec!["192.0.2.0/24", "0.0.0.0/0"], None),
+        (vec!["::/0"], None),
+        (after_many("0.0.0.0/0"), None),
+        (after_many("::1/128"), None),
+    ] {
+        let (service, _) = read(json!({"spec": {"loadBalancerSourceRanges": ranges}}));
+
+        let found: Vec<IpFamily> = IpFamily::ALL.into_iter().filter(|family| service.is_closed(*family)).collect();
+        assert_eq!(found, Vec::from_iter(closed), "{ranges:?}");
+    }
+}
+
+#[test]
+fn annotation_with_source_ranges_is_reported_unless_the_field_has_ranges() {
+    for (value, field, is_reported) in
+        [("10.0.0.0/8", vec![], true), ("10.0.0.0/8", vec!["10.0.0.0/8"], false), (" ", vec![], false)]
+    {
+        let annotations = json!({"service.beta.kubernetes.io/load-balancer-source-ranges": value});
+        let object = json!({"metadata": {"annotations": annotations}, "spec": {"loadBalancerSourceRanges": field}});
+
+        let (_, issues) = read(object);
+
+        let reasons: Vec<IssueReason> = issues.iter().map(|issue| issue.reason).collect();
+        assert_eq!(reasons, Vec::from_iter(is_reported.then_some(IssueReason::Ignored)), "{value:?} {field:?}");
     }
 }

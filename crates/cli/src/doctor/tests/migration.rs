@@ -43,6 +43,36 @@ fn a_correct_migration_from_openelb_has_no_error_and_names_the_next_step() {
 }
 
 #[test]
+fn address_without_source_ranges_is_named_before_a_hand_over() {
+    let spec = json!({"loadBalancerSourceRanges": ["fd00::/64"], "loadBalancerClass": "example.org/other"});
+    let mut before = facts(&json!({"Service web": {"spec": spec, "status": {"conditions": null}}}));
+    before.installation = Default::default();
+    before.installation.missing.push(Missing { is_forbidden: false, is_not_found: true, ..missing(Part::Speakers) });
+
+    for openelb in [vec![], vec!["DaemonSet".to_owned()]] {
+        before.snapshot.openelb = openelb;
+
+        let text = examine(&before).text().to_string();
+
+        assert!(text.contains("Service shop/web: spec.loadBalancerSourceRanges has no IPv4 range"), "{text}");
+    }
+}
+
+#[test]
+fn service_that_the_take_over_would_expose_is_named() {
+    let mut facts =
+        facts(&json!({"Service private": {"metadata": {"namespace": "shop"}, "spec": service("")["spec"]}}));
+    facts.snapshot.openelb.push("DaemonSet".to_owned());
+    let is_named =
+        |facts: &ClusterFacts| examine(facts).text().to_string().contains("shop/private: pending, and OpenELB");
+
+    assert!(is_named(&facts));
+
+    facts.snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
+    assert!(!is_named(&facts));
+}
+
+#[test]
 fn old_reports_and_a_service_that_openelb_never_served_do_not_stop_the_migration() {
     let withheld = json!([{"vip": "192.0.2.100", "reason": "OpenElbRunning", "message": "m"}]);
     let mut facts = facts(&json!({

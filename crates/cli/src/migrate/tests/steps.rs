@@ -409,9 +409,7 @@ fn with_second_family() -> Site<'static> {
 
 #[tokio::test]
 async fn gain_of_an_address_from_any_pool_fails_the_check() {
-    for (address, advice) in
-        [("192.0.2.7", "service web0 ironlb.io/eip=lan"), ("198.51.100.7", "loadBalancerSourceRanges")]
-    {
+    for (address, advice) in [("192.0.2.7", "service web0 ironlb.io/eip=lan"), ("198.51.100.7", "your firewall")] {
         let outcome = Site { addresses: &[address], ..with_second_family() }.check().await.unwrap();
 
         assert!(!outcome.passes, "{outcome:?}");

@@ -164,6 +164,7 @@ fn mark_outlasts_edits_of_the_eip_and_of_the_annotations() {
 fn mark_and_peers_are_both_kept_after_the_eip_is_deleted() {
     let mut site = settled(&[service("n/s")]);
     let private = Advertisement { peers: Some(["inside".to_owned()].into()), ..Advertisement::default() };
+    edit_eip(&mut site, |eip| eip.bgp_enabled = Some(true));
     edit_eip(&mut site, |eip| eip.routes.advertisements = vec![private.clone()]);
     run_controller(&mut site);
 

@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_announce::{Established, LocalView};
-use ironlb_model::well_known::condition::ANNOUNCED;
+use ironlb_model::well_known::condition::{ANNOUNCED, ROUTE_RESTRICTIONS};
 use ironlb_model::{
-    ConflictDetection, Eip, InterfaceChoice, InterfaceName, IpFamily, Pools, Reason, ReportedConflict, Service,
+    ConflictDetection, Eip, InterfaceChoice, InterfaceName, IpFamily, Pools, Reason, Record, ReportedConflict, Service,
     ServiceId, Snapshot, SpeakerReport, WallTime,
 };
 use proptest::prelude::*;
@@ -40,6 +40,8 @@ enum Lan {
 struct Layout {
     lan: Lan,
     with_bgp: bool,
+    /// True if the Services have their addresses in the record instead of a request.
+    is_restored: bool,
 }
 
 impl Layout {
@@ -82,7 +84,8 @@ enum Op {
 
 fn any_history() -> impl Strategy<Value = (Layout, Vec<Op>)> {
     let lan = select(&[Lan::NodeSubnet, Lan::Vlan, Lan::Routed]);
-    let layout = (lan, any::<bool>()).prop_map(|(lan, with_bgp)| Layout { lan, with_bgp });
+    let layout =
+        (lan, any::<(bool, bool)>()).prop_map(|(lan, (with_bgp, is_restored))| Layout { lan, with_bgp, is_restored });
     let lenient = select(&[ConflictDetection::Warn, ConflictDetection::Disabled]);
     let op = prop_oneof![
         3 => select(EIPS).prop_map(|name| Op::Write(name, ConflictDetection::Enforce)),
@@ -133,10 +136,14 @@ fn new_view() -> LocalView {
 
 impl TestCluster {
     fn new(layout: Layout, view_change: ViewChange) -> Self {
-        let services = [(WITHHELD, 1), (LIVE, 2)].map(|(id, last)| Service {
-            requested: vec![layout.address(last)],
-            is_always_announced: true,
-            ..service(id)
+        let services = [(WITHHELD, 1), (LIVE, 2)].map(|(id, last)| {
+            let mut one = Service { is_always_announced: true, ..service(id) };
+            if layout.is_restored {
+                one.record = Record::of([layout.address(last)]);
+            } else {
+                one.requested = vec![layout.address(last)];
+            }
+            one
         });
         let mut snapshot = snapshot(&[layout.eip("a", 1, ConflictDetection::Enforce)], &services);
         snapshot.nodes.insert(site::node_name(0), Arc::new(site::node(0)));
@@ -266,6 +273,10 @@ impl TestCluster {
         report.owned.contains_key(&address) || report.bgp.advertised.contains(&address)
     }
 
+    fn has_route(&self) -> bool {
+        !self.snapshot.speakers[&self.view.node].bgp.advertised.is_empty()
+    }
+
     /// `None` if no Eip has the withheld address.
     fn conflict_detection(&self) -> Option<ConflictDetection> {
         let pools = Pools::new(&self.snapshot);
@@ -290,12 +301,19 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
         check(was_released || !cluster.is_announced(withheld), || format!("{withheld} is taken from its host"))?;
         // The next probe would find the host again, but until then the Service shows another reason.
         check(was_released || !cluster.has_dropped_conflict, || format!("{withheld} has lost its conflict"))?;
+        check(cluster.service(WITHHELD).has_in_status(withheld), || format!("{withheld} is replaced"))?;
+        check(layout.with_bgp || !cluster.has_route(), || "an Eip without BGP has caused a route".to_owned())?;
         check(!cluster.service(LIVE).marks(live).is_unannounced, || format!("{live} is unannounced again"))?;
     }
 
-    check(cluster.is_announced(live), || format!("{live} is no longer announced"))?;
     // Outside the subnets of the nodes, only the Eip names the LAN.
     let is_lan_known = cluster.conflict_detection().is_some() || layout.lan == Lan::NodeSubnet;
+    if is_lan_known || layout.with_bgp || cluster.speaker.last_eip.contains_key(&live) {
+        check(cluster.is_announced(live), || format!("{live} is no longer announced"))?;
+    } else {
+        let shown = cluster.service(LIVE).condition(ANNOUNCED).unwrap();
+        check(shown.reason == Reason::NoMatchingEip, || format!("{LIVE} shows {shown:?}"))?;
+    }
     if is_lan_known && cluster.is_released() {
         check(cluster.is_announced(withheld), || format!("{withheld} is still withheld"))?;
     }
@@ -330,7 +348,7 @@ fn address_stays_withheld_after_a_deletion_a_restart_and_a_replacement() {
             ops.extend([op, Op::RunController, Op::RunSpeaker, Op::RunController, Op::RunController]);
         }
 
-        assert_eq!(run(Layout { lan, with_bgp: true }, &ops, |_| {}), Ok(()), "{lan:?}");
+        assert_eq!(run(Layout { lan, with_bgp: true, is_restored: false }, &ops, |_| {}), Ok(()), "{lan:?}");
     }
 }
 
@@ -339,14 +357,14 @@ fn address_stays_withheld_after_a_deletion_a_restart_and_a_replacement() {
 fn address_stays_withheld_if_its_service_is_replaced_before_the_speaker_sees_the_new_eip() {
     let without_eip = [Op::Delete("a"), Op::RestartSpeaker, Op::RunSpeaker];
     let with_new_eip = [Op::Write("b", ConflictDetection::Enforce), Op::RunController, Op::Replace(WITHHELD)];
-    let layout = Layout { lan: Lan::NodeSubnet, with_bgp: false };
+    let layout = Layout { lan: Lan::NodeSubnet, with_bgp: false, is_restored: false };
 
     assert_eq!(run(layout, &[without_eip, with_new_eip].concat(), |_| {}), Ok(()));
 }
 
 #[test]
 fn end_of_the_conflict_releases_the_address_of_a_deleted_eip_on_a_vlan() {
-    let layout = Layout { lan: Lan::Vlan, with_bgp: false };
+    let layout = Layout { lan: Lan::Vlan, with_bgp: false, is_restored: false };
     let mut cluster = TestCluster::new(layout, |_| {});
     cluster.perform(Op::Delete("a"));
     cluster.settle();
@@ -360,13 +378,47 @@ fn end_of_the_conflict_releases_the_address_of_a_deleted_eip_on_a_vlan() {
 
 #[test]
 fn live_address_of_a_deleted_eip_stays_on_the_route_to_its_target() {
-    let layout = Layout { lan: Lan::Routed, with_bgp: false };
+    let layout = Layout { lan: Lan::Routed, with_bgp: false, is_restored: false };
     let mut cluster = TestCluster::new(layout, |_| {});
 
     cluster.perform(Op::Delete("a"));
     cluster.settle();
 
     assert_eq!(cluster.speaker.answering.get(&layout.address(2)), Some(&layout.interface()));
+}
+
+#[test]
+fn address_of_a_deleted_layer2_eip_gets_no_route_if_bgp_is_set_up_later() {
+    let layout = Layout { lan: Lan::Vlan, with_bgp: false, is_restored: false };
+    let mut cluster = TestCluster::new(layout, |_| {});
+    let peers = std::mem::take(&mut cluster.snapshot.bgp_peers);
+    cluster.settle();
+    cluster.perform(Op::Delete("a"));
+    cluster.settle();
+
+    cluster.snapshot.bgp_peers = peers;
+    cluster.perform(Op::RestartSpeaker);
+    cluster.settle();
+
+    assert!(!cluster.has_route());
+}
+
+/// A speaker can start before a controller has copied the mark to the condition.
+#[test]
+fn address_stays_withheld_if_only_the_record_has_its_mark() {
+    let layout = Layout { lan: Lan::NodeSubnet, with_bgp: true, is_restored: false };
+    for first in [Op::RunSpeaker, Op::RunController] {
+        let mut cluster = TestCluster::new(layout, |_| {});
+        let stored = Arc::make_mut(cluster.snapshot.services.get_mut(&service(WITHHELD).id).unwrap());
+        stored.conditions.retain(|shown| shown.kind != ROUTE_RESTRICTIONS);
+
+        for op in [Op::RestartSpeaker, Op::NewLeader, first, Op::RunController, Op::Replace(WITHHELD)] {
+            cluster.perform(op);
+        }
+        cluster.settle();
+
+        assert!(!cluster.is_announced(layout.address(1)), "{first:?}");
+    }
 }
 
 proptest! {

@@ -1,8 +1,8 @@
 //! The findings during a migration from OpenELB. The steps are those of `docs/migration-from-openelb.md`.
 
-use ironlb_ipam::{NotOurs, check_ours};
+use ironlb_ipam::{NotOurs, check_ours, exposed_by_take_over};
 use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_VALUE};
-use ironlb_model::{Part, Reason, Severity, Snapshot};
+use ironlb_model::{ObjectRef, Part, Reason, Severity, Snapshot};
 
 use super::{is_caused_by_old_speakers, old_pod, warning};
 use crate::finding::{Findings, Installation, ObjectFinding, Subject};
@@ -16,6 +16,11 @@ const ROUTER_ID: &str = "Remove `spec.routerId` from the BgpConf, but only after
 
 const KEEP_SELECTION: &str = "If ironlb should serve the Service, correct its annotation or class. Keep the chart value \
     `serviceSelection: annotated`, so that no other Service is exposed.";
+
+const EXPOSED: &str = "pending, and OpenELB ignores it, but ironlb will give it an address when it takes over";
+
+const CHOOSE_SELECTION: &str = "To leave these Services pending, set the chart value `serviceSelection: annotated` \
+    before you remove OpenELB.";
 
 /// What the user must do next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +64,8 @@ impl Step {
     fn expects(self, finding: &ObjectFinding) -> bool {
         use Reason::*;
         match (self, finding.reason) {
+            // The hand-over would close the addresses of such a Service.
+            (_, SourceRangesIncomplete) => finding.severity == Severity::Error,
             // Without ironlb, only the specs of the objects can be judged.
             (Self::Install, reason) => !matches!(
                 reason,
@@ -86,6 +93,12 @@ pub(super) fn replace_expected_findings(snapshot: &Snapshot, ironlb: &Installati
             found.0.push(old_pod(snapshot, ironlb, &found.0, Reason::OpenElbRunning, pod, step.advice()));
         }
         return;
+    }
+
+    if step == Step::RemoveWorkloads && ironlb.has(&[Part::Controller]) {
+        for id in exposed_by_take_over(snapshot) {
+            found.0.push(warning(Reason::OpenElbRunning, ObjectRef::Service(id.clone()), EXPOSED, CHOOSE_SELECTION));
+        }
     }
 
     let mut objects = snapshot.openelb.clone();

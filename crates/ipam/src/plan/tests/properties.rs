@@ -201,7 +201,7 @@ fn eips_do_not_move_addresses(planner: Planner, snapshot: &Snapshot) -> Result<(
         ("re-prioritized", |e| e.priority = 100 - e.priority),
         ("re-bound", |e| {
             e.namespaces.insert("elsewhere".into());
-            e.enforce_selectors = true;
+            e.enforce_selectors = Some(true);
         }),
         ("deleting", |e| e.deleting = true),
         ("everything excluded", |e| e.pool = Pool::default()),

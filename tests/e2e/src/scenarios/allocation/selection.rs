@@ -159,7 +159,7 @@ fn bound() -> Vec<Row> {
         row("of-namespace").in_namespace("team").gets("10.201.6.0"),
         row("of-labeled-namespace").in_namespace("blue").gets("10.201.7.0"),
         row("of-labels").labeled("tier", "gold").gets("10.201.8.0"),
-        // Other Services can still request such an Eip by name, unless `enforceSelectors` is set.
+        // A manifest for OpenELB can still request such an Eip, unless it has `enforceSelectors: true`.
         row("outsider-by-name").eip(&named("of-team")).requests("10.201.6.3").gets("10.201.6.3"),
         row("outsider-enforced").eip(&named("strict")).waits("NoMatchingEip", &[&named("strict")]),
         row("outsider-requested-enforced").requests("10.201.9.2").waits("NoMatchingEip", &[&named("strict")]),

@@ -85,7 +85,7 @@ fn choosing_the_eip_again(snapshot: &Snapshot) -> Plan {
         let service = Arc::make_mut(service);
         let is_offered = |a: &IpAddr| {
             let gives = |e: &&Arc<Eip>| {
-                e.pool.contains(*a) && !e.disabled && !e.deleting && e.auto_assign && !e.enforce_selectors
+                e.pool.contains(*a) && !e.disabled && !e.deleting && e.auto_assign && e.enforce_selectors != Some(true)
             };
             snapshot.eips.values().any(|e| gives(&e))
         };
