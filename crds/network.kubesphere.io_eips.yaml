@@ -315,7 +315,8 @@ spec:
               enforceSelectors:
                 description: |-
                   If true, a Service that does not match `namespaces` and the selectors gets no address, even if it requests this
-                  Eip or one of its addresses. Default: false.
+                  Eip or one of its addresses. If false, any Service can request them. If unset, the Eip refuses new requests from
+                  other namespaces, unless it is the default Eip or the Service has an annotation of OpenELB.
                 type: boolean
               exclude:
                 description: "Addresses that are not allocated, in the format of `address`. Default: none."
@@ -1119,7 +1120,8 @@ spec:
               enforceSelectors:
                 description: |-
                   If true, a Service that does not match `namespaces` and the selectors gets no address, even if it requests this
-                  Eip or one of its addresses. Default: false.
+                  Eip or one of its addresses. If false, any Service can request them. If unset, the Eip refuses new requests from
+                  other namespaces, unless it is the default Eip or the Service has an annotation of OpenELB.
                 type: boolean
               exclude:
                 description: "Addresses that are not allocated, in the format of `address`. Default: none."
