@@ -145,7 +145,10 @@ diff <(render --kube-version 1.30.0) <(render --kube-version 1.30.0-eks.1 --set 
 has() {
     [[ $(grep -c "$2" "$dist/$3") == "$1" ]] || { echo "$3 does not have $1 lines with $2: $(sed -n 2p "$dist/$3")" >&2 && exit 1; }
 }
+manifests 1.30
+has 0 matchLabelKeys ironlb.yaml
 manifests ''
+has 1 matchLabelKeys ironlb.yaml
 has 1 'needs Kubernetes 1.31' ironlb.yaml
 has "$(cat crds/*.yaml | grep -c optionalOldSelf)" optionalOldSelf ironlb.yaml
 manifests v1.30.2+k3s1

@@ -93,6 +93,10 @@ spec:
                 labelSelector:
                   matchLabels:
                     {{- include "ironlb.selectorLabels" $labels | nindent 20 }}
+                {{- if semverCompare ">=1.31.0-0" .Capabilities.KubeVersion.Version }}
+                # Otherwise the old pods of a rollout count too, and both new pods can get the same node.
+                matchLabelKeys: [pod-template-hash]
+                {{- end }}
         {{- end }}
 {{- if .Values.controller.podDisruptionBudget }}
 ---

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
 use ironlb_model::well_known::annotation::{ADDRESSES, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
 use ironlb_model::{
-    Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port, Product, Reason,
-    Record, RequestSource, Service, ServiceId, Sharing,
+    Announcement, EipName, FamilyPolicy, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port,
+    Product, Reason, Record, RequestSource, Service, ServiceId, Sharing,
 };
 
 use crate::in_use::User;
@@ -262,7 +262,11 @@ impl RefusalCause {
     /// The message for the owner of this Service. It names the annotation for the Eip that the Service uses.
     #[must_use]
     pub fn message(&self, service: &Service) -> String {
-        let text = self.to_string();
+        let mut text = self.to_string();
+        // In a cluster that lists IPv6 first, a plain Service has only that family.
+        if matches!(self, Self::WrongFamily { .. }) && service.family_policy == FamilyPolicy::SingleStack {
+            text.push_str("; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack");
+        }
         if matches!(self, Self::RequestsDisagree { .. }) {
             return text;
         }
@@ -417,8 +421,8 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestWrongFamily { address } => write!(
                 f,
-                "the requested address {address} is {}, but this Service does not use that family; change \
-                 spec.ipFamilies and spec.ipFamilyPolicy, or request another address",
+                "the requested address {address} is {}, but this Service does not use that family; in a dual-stack \
+                 cluster, set spec.ipFamilyPolicy: PreferDualStack, or else request another address",
                 IpFamily::of(*address)
             ),
             Self::RequestOutsideEip { address, eip } => write!(

@@ -57,7 +57,8 @@ fn named_port(given: &discovery::EndpointPort) -> Option<(PortName, Port)> {
     Some((given.name.as_deref().unwrap_or_default().into(), port_of(given.protocol.as_deref(), given.port?)?))
 }
 
-/// If `ready` is absent, the endpoint is ready. If `serving` is absent, `ready` applies. These are the API's defaults.
+/// If `ready` or `serving` is absent, kube-proxy reads it as true. But it asks `serving` only of a terminating endpoint,
+/// and a mirrored endpoint that is not ready must not count as serving here.
 ///
 /// The pod's uid identifies the endpoint. An endpoint without a pod is identified by its first address, the only one
 /// that kube-proxy reads.
@@ -65,13 +66,14 @@ fn endpoint(given: &discovery::Endpoint, family: IpFamily) -> Endpoint {
     let uid = given.target_ref.as_ref().and_then(|target| target.uid.as_deref());
     let conditions = given.conditions.as_ref();
     let ready = conditions.and_then(|c| c.ready).unwrap_or(true);
+    let terminating = conditions.and_then(|c| c.terminating).unwrap_or(false);
     Endpoint {
         node: given.node_name.as_deref().filter(|name| !name.is_empty()).map(Into::into),
         pod: PodKey::of(uid.or(given.addresses.first().map(String::as_str)).unwrap_or_default()),
         family,
         ready,
-        serving: conditions.and_then(|c| c.serving).unwrap_or(ready),
-        terminating: conditions.and_then(|c| c.terminating).unwrap_or(false),
+        serving: conditions.and_then(|c| c.serving).unwrap_or(ready || terminating),
+        terminating,
     }
 }
 
@@ -107,6 +109,7 @@ mod tests {
                 {"addresses": ["10.0.0.2"], "nodeName": "n2", "conditions": {"ready": false}},
                 {"addresses": ["10.0.0.3"], "nodeName": "n3", "conditions": {"ready": false, "serving": true, "terminating": true}},
                 {"addresses": ["10.0.0.4"], "conditions": {"ready": true, "serving": null, "terminating": null}},
+                {"addresses": ["10.0.0.5"], "nodeName": "n5", "conditions": {"ready": false, "terminating": true}},
             ]),
         ));
 
@@ -125,6 +128,7 @@ mod tests {
                 ready(Some("n1"), "10.0.0.1"),
                 Endpoint { ready: false, serving: false, ..ready(Some("n2"), "10.0.0.2") },
                 Endpoint { ready: false, terminating: true, ..ready(Some("n3"), "10.0.0.3") },
+                Endpoint { ready: false, terminating: true, ..ready(Some("n5"), "10.0.0.5") },
             ]
         );
     }

@@ -13,8 +13,9 @@ use crate::finding::{Findings, Installation, ObjectFinding, SessionDetails, Subj
 /// `datacenter`.
 const SHORT_HOLD_SECONDS: u64 = 9;
 
-const BFD_MULTIHOP: &str = "The router is not in a subnet of the node. Set `spec.bfd.multihop: true` in the BgpPeer, \
-    enable multihop BFD on the router, and allow UDP port 4784 in both directions.";
+const BFD_MULTIHOP: &str = "The router is not in a subnet of the node. If the router has an address in that subnet, \
+    use it as the neighbor address. Otherwise, set `spec.bfd.multihop: true` in the BgpPeer, enable multihop BFD on the \
+    router, and allow UDP port 4784 in both directions.";
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     check_confs(snapshot, ironlb, found);

@@ -218,3 +218,11 @@ fn taken_address_is_promised_once_it_is_free_unless_two_services_wait_for_each_o
         assert_eq!(before_sharing.contains("once it is free"), !is_swap, "{text}");
     }
 }
+
+#[test]
+fn single_stack_service_of_another_family_is_told_to_prefer_both() {
+    let cause = RefusalCause::WrongFamily { eip: "a".into(), family: IpFamily::V6 };
+
+    assert!(cause.message(&service("n/s")).contains("PreferDualStack"));
+    assert!(!cause.message(&service("n/s").dual(FamilyPolicy::RequireDualStack)).contains("PreferDualStack"));
+}

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ironlb_host::Backoff;
 use ironlb_host::clock::{now, sleep_until, wall_time};
-use ironlb_model::{NodeName, Reported, Snapshot, SpeakerSummary, WallTime};
+use ironlb_model::{NodeName, Reported, Snapshot, SpeakerSummary, Timestamp, WallTime};
 use ironlb_translate::parse_version;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -34,6 +34,25 @@ use crate::write::outcome::{Outcome, described, outcome_of_request};
 /// fit into the time before the report expires.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 const LONGEST_DELAY: Duration = Duration::from_secs(5);
+
+/// With the admission plugin `OwnerReferencesPermissionEnforcement`, as on OpenShift, a new speaker cannot write the
+/// Lease until Kubernetes has deleted it with the old pod. Chosen: that takes seconds, and the report lasts longer.
+const REFUSAL_EXPECTED_FOR: Duration = Duration::from_secs(15);
+
+/// The refused renewals since the last successful one.
+#[derive(Debug, Default)]
+struct Refusals {
+    since: Option<Timestamp>,
+    has_warned: bool,
+}
+
+impl Refusals {
+    /// Records a refusal. Returns true if it is the first one that needs a warning.
+    fn add(&mut self, now: Timestamp) -> bool {
+        let is_lasting = now >= *self.since.get_or_insert(now) + REFUSAL_EXPECTED_FOR;
+        is_lasting && !std::mem::replace(&mut self.has_warned, true)
+    }
+}
 
 /// A speaker, as its Lease names it.
 #[derive(Debug, Clone)]
@@ -83,7 +102,7 @@ async fn renew_while_held(
     is_live: impl Fn() -> bool,
 ) -> Infallible {
     let mut is_held = sender.subscribe();
-    let mut was_refused = false;
+    let mut refusals = Refusals::default();
     let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
     loop {
         // This task owns a sender, so the wait cannot fail.
@@ -93,18 +112,17 @@ async fn renew_while_held(
         let outcome = if is_live() { Some(renew(&client, &holder).await) } else { None };
         match outcome {
             Some(Outcome::Written { .. }) => {
-                was_refused = false;
+                refusals = Refusals::default();
                 backoff.succeeded();
                 sleep_until(Some(begun + RENEW_INTERVAL)).await;
                 continue;
             }
-            Some(Outcome::Refused { code, message }) if !was_refused => {
+            Some(Outcome::Refused { code, message }) if refusals.add(begun) => {
                 warn!(
                     code,
                     error = message,
                     "the API server rejected this speaker's Lease renewal; its report will expire"
                 );
-                was_refused = true;
             }
             outcome => debug!(error = outcome.as_ref().map(described), "the speaker's Lease was not renewed"),
         }
@@ -285,5 +303,20 @@ impl SilentSpeakers {
                 Arc::make_mut(report).ready = false;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_refusal_gets_a_warning_and_only_one() {
+        let mut refusals = Refusals::default();
+
+        let warned: Vec<u64> =
+            (100..160).filter(|second| refusals.add(Timestamp::from_millis(second * 1000))).collect();
+
+        assert_eq!(warned, [115]);
     }
 }

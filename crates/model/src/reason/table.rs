@@ -338,7 +338,8 @@ reasons! {
              to it.",
             "If clients cannot reach it, use a range in a subnet of the nodes for `spec.address` of the Eip, and move \
              each Service that then shows `AddressNotInEip`. To keep the range, add a route on the router that sends \
-             it directly to this LAN. If the range is on a second network, set `spec.interface`.",
+             it directly to this LAN. If the range is on a second network, set `spec.interface`. If your provider \
+             routes the address to a node, only allocate it, with `protocol: bgp` and `bgp.enabled: false`.",
             "eip.md#change-the-range";
         TakenOver: Info, "ironlb now manages the addresses that OpenELB allocated. Only Events have this reason.", "";
         ServedAsLayer2: Info, "The Eip has the protocol `vip`, which ironlb serves as Layer 2.", "";
@@ -484,7 +485,9 @@ reasons! {
             "troubleshooting.md#the-address-gets-no-answer";
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
             "If several nodes own the address, let them reach each other: check their links, and turn off port \
-             isolation between them. Otherwise, find the other host by its MAC address, and give it another address, or \
+             isolation between them. If they share no LAN and your provider routes the address to a node, only \
+             allocate it, with `protocol: bgp` and `bgp.enabled: false` in the Eip. Otherwise, find the other host by \
+             its MAC address, and give it another address, or \
              request another one for the Service with the annotation `ironlb.io/addresses`. If the host is a node, look \
              for `AddressOnInterface` or `StrictArpDisabled` in the output of `ironlb doctor`.";
         WrongResponder: Error, "The only answer for the address has a MAC address that is not the owner's.",

@@ -60,6 +60,14 @@ async fn source_ranges(clients: &Clients<'_>) -> Result<()> {
         ensure!(!output.to_lowercase().contains("from "), "{vip} is not silent: {output}");
         connecting_gives(&clients.host, (vip, 81).into(), Err(ErrorKind::TimedOut)).await?;
     }
+
+    // kube-proxy now admits every IPv6 client.
+    let only_ipv4 = r#"{"spec": {"loadBalancerSourceRanges": ["192.168.0.202/32"]}}"#;
+    clients.ns.kubectl(&["patch", "service", "restricted", "--type=merge", "--patch", only_ipv4]).await?;
+    for vip in vips {
+        let outcome = if vip.is_ipv4() { Ok(()) } else { Err(ErrorKind::ConnectionRefused) };
+        connecting_gives(&clients.other_host, (vip, 80).into(), outcome).await?;
+    }
     clients.ns.kubectl(&["delete", "service", "restricted"]).await.map(drop)
 }
 
