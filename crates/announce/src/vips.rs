@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    Announcement, ConflictDetection, Eip, Holders, IpFamily, NodeName, Pools, Reason, RouteSettings, Served, Service,
-    is_subnet,
+    Announcement, ConflictDetection, Eip, Holders, IpFamily, NodeName, Pools, Reason, Served, Service, is_subnet,
 };
 
 use crate::{Memory, Snapshot};
@@ -160,9 +159,9 @@ fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&E
     }
 }
 
-/// Settings for a vip whose Eip was deleted before this speaker started: both protocols if the Service shows both.
-/// Otherwise Layer 2 on the nodes' subnets, and BGP elsewhere. The route has the restrictions that the Service shows.
-/// If they allow no peer, as for an Eip without BGP, there is no route.
+/// Settings for a vip whose Eip was deleted before this speaker started: only Layer 2 or both protocols if the Service
+/// shows that. Otherwise Layer 2 on the nodes' subnets, and BGP elsewhere. The route has the restrictions that the
+/// Service shows.
 ///
 /// Only the controller's condition proves that no Eip has the vip: a snapshot may have a Service and not yet its Eip.
 fn reconstruct_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr, is_new: bool) -> Option<Eip> {
@@ -177,17 +176,20 @@ fn reconstruct_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr, i
         return None;
     }
 
+    let name = holder.eip_label.clone().unwrap_or_default();
+    if let Some((interface, interfaces)) = holder.recorded_interfaces(vip) {
+        return Some(Eip { name, announcement: Announcement::Layer2, interface, interfaces, ..Eip::default() });
+    }
+    if holder.has_no_recorded_peer(vip) && !is_on_subnet {
+        return None;
+    }
+
     let also_bgp = holder.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::Layer2AndBgp);
-    let may_have_route = holder.recorded_restrictions(vip) != RouteSettings::NO_PEERS;
-    let announcement = match (is_on_subnet || also_bgp, may_have_route) {
-        (true, _) => Announcement::Layer2,
-        (false, true) => Announcement::Bgp,
-        (false, false) => return None,
-    };
+    let announcement = if is_on_subnet || also_bgp { Announcement::Layer2 } else { Announcement::Bgp };
     Some(Eip {
-        name: holder.eip_label.clone().unwrap_or_default(),
+        name,
         announcement,
-        bgp_enabled: (also_bgp && may_have_route).then_some(true),
+        bgp_enabled: also_bgp.then_some(true),
         routes: holder.recorded_routes(vip),
         ..Eip::default()
     })

@@ -135,6 +135,7 @@ fn broken_kubeconfig_is_named_without_its_content_and_selects_no_other_cluster()
         (authority("certificate-authority: SECRET"), "certificate-authority"),
         (authority(&format!("certificate-authority-data: {bad_header}")), "PEM"),
         (user("tokenFile: SECRET"), "token file"),
+        (user("token: |\n      SECRET"), "line break"),
         (user("{client-certificate: SECRET, client-key: /dev/null}"), "client-certificate"),
         (user("{client-certificate: /dev/null, client-key: SECRET}"), "client-key"),
         (user("{client-certificate: /dev/null, client-key-data: SECRET!}"), "client-key-data"),

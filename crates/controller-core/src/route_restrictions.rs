@@ -5,9 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_ipam::Verdict;
 use ironlb_model::well_known::condition::ROUTE_RESTRICTIONS;
-use ironlb_model::{
-    AddressRange, Condition, ConditionStatus, Eip, EipName, Marks, Pool, Reason, RouteSettings, Service, Snapshot,
-};
+use ironlb_model::{AddressRange, Condition, ConditionStatus, Eip, EipName, Marks, Pool, Reason, Service, Snapshot};
 
 /// Each vip has room for an entry with restrictions.
 const MAX_RESTRICTED: usize = ironlb_model::Record::MAX_ADDRESSES;
@@ -17,17 +15,24 @@ const MAX_ENTRIES: usize = 64;
 
 /// The restrictions of each Eip. They are computed once in a round, because an Eip can name 10,000 peers.
 pub(crate) struct RouteRestrictions {
-    /// `None` for an Eip without BGP.
-    by_eip: BTreeMap<EipName, Option<String>>,
+    by_eip: BTreeMap<EipName, OfEip>,
     has_peers: bool,
     /// The subnets of the nodes.
     subnets: Pool,
 }
 
+struct OfEip {
+    text: String,
+    in_bgp: bool,
+}
+
 impl RouteRestrictions {
     pub(crate) fn new(snapshot: &Snapshot) -> Self {
         let exists = |peer: &str| snapshot.bgp_peers.contains_key(peer);
-        let of_eip = |eip: &Eip| eip.in_bgp().then(|| eip.routes.restrictions(exists));
+        let of_eip = |eip: &Eip| OfEip {
+            text: if eip.in_bgp() { eip.routes.restrictions(exists) } else { eip.restrictions_without_bgp() },
+            in_bgp: eip.in_bgp(),
+        };
         let subnets: Vec<AddressRange> =
             snapshot.speakers.values().flat_map(|report| report.subnets()).map(AddressRange::prefix).collect();
         Self {
@@ -72,9 +77,8 @@ impl RouteRestrictions {
         for (position, (address, eip, marks)) in vips.chain(unserved).take(MAX_ENTRIES).enumerate() {
             let restrictions = match eip.and_then(|eip| self.by_eip.get(eip)) {
                 _ if position >= MAX_RESTRICTED => "",
-                Some(Some(of_eip)) => of_eip,
-                Some(None) if self.could_get_route(address) => RouteSettings::NO_PEERS,
-                Some(None) => "",
+                Some(of_eip) if of_eip.in_bgp || self.could_get_route(address) => &of_eip.text,
+                Some(_) => "",
                 None => service.recorded_restrictions(address),
             };
             entries.extend(marks.entry(address, restrictions));

@@ -51,14 +51,13 @@ pub fn incomplete_source_ranges(service: &Service, is_served: bool) -> Option<St
     let address = service.addresses().find(|address| service.is_closed(IpFamily::of(*address)))?;
     let family = IpFamily::of(address);
 
-    let refuse = format!("nodes refuse new {family} connections");
     let admitted = format!("every {family} client is admitted");
     let effect = if !service.refuses_clients_on(address) || service.shows_external() || service.shows_on_node() {
         admitted
     } else if is_served {
-        format!("{refuse} (on a node without ironlb's nftables rules, {admitted})")
+        format!("ironlb's nftables rules refuse new {family} connections, and without these rules {admitted}")
     } else {
-        format!("{admitted}, and if ironlb takes over, {refuse}")
+        format!("{admitted}, and if ironlb takes over, it refuses new {family} connections")
     };
     Some(format!("spec.loadBalancerSourceRanges has no {family} range, so {effect}; {}", how_to_add_ranges(family)))
 }

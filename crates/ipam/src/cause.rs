@@ -263,9 +263,14 @@ impl RefusalCause {
     #[must_use]
     pub fn message(&self, service: &Service) -> String {
         let mut text = self.to_string();
-        // In a cluster that lists IPv6 first, a plain Service has only that family.
-        if matches!(self, Self::WrongFamily { .. }) && service.family_policy == FamilyPolicy::SingleStack {
-            text.push_str("; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack");
+        if matches!(self, Self::WrongFamily { .. }) {
+            text.push_str(match service.family_policy {
+                // In a cluster that lists IPv6 first, a plain Service has only that family.
+                FamilyPolicy::SingleStack => "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack",
+                FamilyPolicy::PreferDualStack | FamilyPolicy::RequireDualStack => {
+                    "; ironlb uses only the Eips that are named or that select the Service, so name one for each family"
+                }
+            });
         }
         if matches!(self, Self::RequestsDisagree { .. }) {
             return text;
@@ -371,7 +376,8 @@ impl fmt::Display for RefusalCause {
             ),
             Self::FamilyClosed { family } => write!(
                 f,
-                "spec.loadBalancerSourceRanges has no {family} range, so an {family} address would admit every client; {}",
+                "spec.loadBalancerSourceRanges has no {family} range, so this Service gets no new {family} address, \
+                 which would admit every client; {}",
                 how_to_add_ranges(*family)
             ),
             Self::EipInOverlap { eip, first } => write!(
@@ -570,8 +576,8 @@ impl fmt::Display for RefusalCause {
             Self::PoolMissing { address } => write!(
                 f,
                 "{address} is no longer in any Eip, but this Service keeps it; if clients need it, create an Eip with \
-                 the address, because a speaker that restarts forgets the old Eip's settings, such as its interface \
-                 and gateways, and may then stop announcing the address"
+                 the address, because a speaker that restarts forgets the old Eip's settings, such as its gateways \
+                 and node selector"
             ),
             Self::HeldOutsideEip { address, eip } => {
                 write!(f, "{address} is no longer in spec.address of Eip {eip}, but this Service keeps it")

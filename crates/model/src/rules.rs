@@ -42,6 +42,8 @@ pub struct Rules {
 /// Where new connections are refused, because of [`Service::refuses_clients_on`](crate::Service::refuses_clients_on).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Closed {
+    /// Like [`Rules::interfaces`], and also tunnels and other networks, because a client can route a vip through them.
+    pub interfaces: BTreeSet<u32>,
     /// Single ports, so that other Services on the address are not affected.
     pub ports: Vec<(IpAddr, Port)>,
     /// Whole addresses, whose ports are too many to list.

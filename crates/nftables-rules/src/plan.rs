@@ -84,7 +84,7 @@ impl RuleInputs<'_> {
             echo_address: first_address(&external, family),
             rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
             // Also with an old snapshot, because an outage of the API server must not open a Service.
-            closed: closed_ports(vips),
+            closed: closed_ports(vips).map(|closed| Closed { interfaces: self.client_interfaces(&external), ..closed }),
             replies: self.replies(family),
             vips: addresses,
             ..Rules::default()
@@ -106,6 +106,12 @@ impl RuleInputs<'_> {
             let addresses: Vec<AddressRange> = rules.awaited.iter().copied().map(AddressRange::single).collect();
             rejected.aggregates = Pool::new(rejected.aggregates.ranges(), &addresses);
         }
+    }
+
+    /// The `external` interfaces, and all others except bridges and veths, which may lead to pods.
+    fn client_interfaces(&self, external: &[&Interface]) -> BTreeSet<u32> {
+        let others = self.interfaces.by_name.values().filter(|nic| !nic.loopback && !nic.bridge && !nic.veth);
+        others.chain(external.iter().copied()).map(|nic| nic.index).collect()
     }
 
     /// See [`RulePlan::other_proxy`].

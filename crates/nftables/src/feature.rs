@@ -154,6 +154,8 @@ impl Feature {
             let mut indexes = rules.interfaces.clone();
             if self == Self::Forward {
                 indexes.extend(&rules.awaited_interfaces);
+            } else if self == Self::Closed {
+                indexes.clone_from(&rules.closed.as_ref()?.interfaces);
             }
             let interfaces = indexes.iter().map(|index| Element::of(&[&index.to_ne_bytes()]));
             table.add_set("external", &[InInterface], SetKind::Plain, interfaces);
@@ -233,7 +235,7 @@ fn reset_dead_connections(table: &mut Table, ports: &[FailoverPort]) {
 }
 
 /// Answers with an error, so that a client tries the other family at once.
-fn add_closed_rules(table: &mut Table, Closed { ports, addresses }: &Closed) {
+fn add_closed_rules(table: &mut Table, Closed { ports, addresses, .. }: &Closed) {
     let family = table.family;
     table.add_set("ports", &PORT_KEY, SetKind::Plain, ports.iter().map(port_element));
     add_address_set(table, "addresses", addresses);

@@ -1,7 +1,7 @@
 //! What the user can do next.
 
 use ironlb_api::names::annotation;
-use ironlb_diagnose::{MAX_NAMED, private_class_advice};
+use ironlb_diagnose::{MAX_NAMED, incomplete_source_ranges, private_class_advice};
 use ironlb_ipam::NotOurs;
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{ConditionStatus, IpFamily, Reason};
@@ -25,6 +25,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
             steps.extend(verdict.unmet.iter().map(|cause| format!("{}: {}", cause.reason(), cause.message(service))));
             steps.extend(verdict.notes.iter().map(|note| words::with_names(note, service)));
             steps.extend(verdict.advice.clone());
+            steps.extend(incomplete_source_ranges(service, service.was_served()));
         }
         steps.extend(failed_nodes(page));
         steps.extend(announcement_problem(page).or_else(|| sharer_without_pods(page)));

@@ -24,6 +24,19 @@ fn site() -> (Snapshot, Installation) {
 }
 
 #[test]
+fn address_on_which_the_nodes_refuse_clients_is_no_target() {
+    let (mut site, ironlb) = site();
+    let id = service("n/a").id;
+    let restricted = Arc::make_mut(site.services.get_mut(&id).unwrap());
+    restricted.ingress.push(ironlb_model::IngressAddress::Ip(ip("fd00::9")));
+    restricted.source_ranges = Some(["2001:db8::/32".parse().unwrap()].into());
+
+    let (targets, _) = connection_targets(&site, &ironlb, Some(&id));
+
+    assert_eq!(targets.len(), 0);
+}
+
+#[test]
 fn each_tcp_port_is_a_target_and_the_first_targets_cover_all_eips_and_addresses() {
     let (site, ironlb) = site();
     let (targets, untested) = connection_targets(&site, &ironlb, None);

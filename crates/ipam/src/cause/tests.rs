@@ -222,7 +222,8 @@ fn taken_address_is_promised_once_it_is_free_unless_two_services_wait_for_each_o
 #[test]
 fn single_stack_service_of_another_family_is_told_to_prefer_both() {
     let cause = RefusalCause::WrongFamily { eip: "a".into(), family: IpFamily::V6 };
+    let dual = Service { family_policy: FamilyPolicy::RequireDualStack, ..service("n/s") };
 
     assert!(cause.message(&service("n/s")).contains("PreferDualStack"));
-    assert!(!cause.message(&service("n/s").dual(FamilyPolicy::RequireDualStack)).contains("PreferDualStack"));
+    assert!(!cause.message(&dual).contains("PreferDualStack"));
 }

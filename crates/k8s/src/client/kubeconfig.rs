@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use hyper_util::client::proxy::matcher::Intercept;
 use kube::Config;
 use kube::config::{Cluster, Context, ExecAuthCluster, Kubeconfig, KubeconfigError};
+use secrecy::ExposeSecret as _;
 
 use super::proxy::{self, Variables};
 use super::{ConnectError, Source, redact};
@@ -37,6 +38,11 @@ pub(super) fn find(source: &Source) -> Result<Found, ConnectError> {
     }
 
     let (config, cluster) = load(kubeconfig, source).map_err(|error| unusable(&paths, &error))?;
+    // kube panics for a token that is no valid header.
+    if config.auth_info.token.as_ref().is_some_and(|token| token.expose_secret().contains(char::is_control)) {
+        let problem = "the token contains a line break or another control character".to_owned();
+        return Err(ConnectError::Unusable { origin: origin(&paths), problem });
+    }
     let variables = Variables {
         https_proxy: variable("HTTPS_PROXY"),
         http_proxy: variable("HTTP_PROXY"),

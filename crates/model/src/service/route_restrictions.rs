@@ -6,18 +6,27 @@
 //! message has one entry for each address, and later versions must be able to read it:
 //!
 //! ```text
-//! 192.0.2.7 peers=inside,lab communities=65535:65281; 2001:db8::7 hidden=true unannounced=true restored=true peers=
+//! 192.0.2.7 peers=inside,lab communities=65535:65281; 2001:db8::7 hidden=true unannounced=true restored=true peers= interface=eth1
 //! ```
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::well_known::condition::{ANNOUNCED, ROUTE_RESTRICTIONS};
-use crate::{Advertisement, ConditionStatus, RouteSettings, Service};
+use crate::{Advertisement, ConditionStatus, Eip, InterfaceChoice, InterfaceName, RouteSettings, Service};
 
 /// The most bytes of one list. Chosen: about 60 peers fit, each speaker keeps the message of each Service, and the
 /// communities fit into one UPDATE.
 const MAX_LIST: usize = 1024;
+
+/// The most interfaces in an entry. Chosen: the longest names need as much room as a list of peers.
+const MAX_INTERFACES: usize = 8;
+
+/// The first field of an address that no peer may get.
+const NO_PEERS: &str = "peers=";
+/// The field of an Eip that uses only Layer 2. It is empty if the subnet chooses the interface.
+const INTERFACE: &str = "interface=";
+const CAN_REACH: &str = "can_reach:";
 
 const HIDDEN: &str = "hidden=true";
 const UNANNOUNCED: &str = "unannounced=true";
@@ -85,9 +94,6 @@ fn take_field(fields: &mut &str, field: &str) -> bool {
 }
 
 impl RouteSettings {
-    /// The restrictions of an address that no peer may get.
-    pub const NO_PEERS: &str = "peers=";
-
     /// An entry without its address: the peers that any advertisement allows, and the communities that all have.
     ///
     /// It is empty if that restricts nothing. A list that is too long keeps the peers for which `exists` is true, and
@@ -117,7 +123,39 @@ impl RouteSettings {
     }
 }
 
+impl Eip {
+    /// Like [`RouteSettings::restrictions`], for an Eip without BGP.
+    #[must_use]
+    pub fn restrictions_without_bgp(&self) -> String {
+        if self.is_external() {
+            return NO_PEERS.to_owned();
+        }
+        let names = self.named_interfaces().iter().take(MAX_INTERFACES).map(InterfaceName::as_str);
+        let interface = match self.interface {
+            InterfaceChoice::CanReach(target) if self.interfaces.is_empty() => format!("{CAN_REACH}{target}"),
+            _ => Vec::from_iter(names).join(","),
+        };
+        format!("{NO_PEERS} {INTERFACE}{interface}")
+    }
+}
+
 impl Service {
+    /// True if the condition allows no route for this address.
+    #[must_use]
+    pub fn has_no_recorded_peer(&self, address: IpAddr) -> bool {
+        self.recorded_restrictions(address).split(' ').next() == Some(NO_PEERS)
+    }
+
+    /// [`Eip::interface`] and [`Eip::interfaces`] of this address, if the condition shows an Eip that used only Layer 2.
+    #[must_use]
+    pub fn recorded_interfaces(&self, address: IpAddr) -> Option<(InterfaceChoice, Vec<InterfaceName>)> {
+        let text = self.recorded_restrictions(address).split(' ').find_map(|field| field.strip_prefix(INTERFACE))?;
+        Some(match text.strip_prefix(CAN_REACH) {
+            Some(target) => (InterfaceChoice::CanReach(target.parse().ok()?), Vec::new()),
+            None => (InterfaceChoice::BySubnet, text.split_terminator(',').map(Into::into).collect()),
+        })
+    }
+
     /// The marks of this address.
     #[must_use]
     pub fn marks(&self, address: IpAddr) -> Marks {

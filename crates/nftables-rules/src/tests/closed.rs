@@ -1,6 +1,6 @@
 //! Which ports refuse new connections, because the source ranges of their Service lack an IP family.
 
-use ironlb_model::Closed;
+use ironlb_model::{Closed, Interface};
 
 use super::*;
 
@@ -16,7 +16,12 @@ fn with_closed_ipv4() -> Node0 {
 }
 
 fn only_http() -> Closed {
-    Closed { ports: vec![(vip(0), HTTP)], addresses: Vec::new() }
+    Closed { ports: vec![(vip(0), HTTP)], ..Closed::default() }
+}
+
+/// The closed ports and addresses, without the interfaces.
+fn targets(node: &Node0) -> Option<Closed> {
+    node.rules().closed.map(|closed| Closed { interfaces: BTreeSet::new(), ..closed })
 }
 
 fn add_sharer(node: &mut Node0) {
@@ -39,7 +44,7 @@ fn only_the_ports_of_a_service_with_both_families_are_closed() {
         let mut node = with_closed_ipv4();
         change(&mut node);
 
-        assert_eq!(node.rules().closed, closed, "{name}");
+        assert_eq!(targets(&node), closed, "{name}");
     }
 }
 
@@ -50,11 +55,26 @@ fn service_with_more_ports_than_a_speaker_reads_closes_its_address_unless_it_is_
         service.ports = (1..100).map(|number| Port { number, ..HTTP }).collect();
         *service = service.clone().trimmed().unwrap();
     });
-    assert_eq!(node.rules().closed, Some(Closed { ports: Vec::new(), addresses: vec![vip(0)] }));
+    assert_eq!(targets(&node), Some(Closed { addresses: vec![vip(0)], ..Closed::default() }));
 
     add_sharer(&mut node);
 
-    let Closed { ports, addresses } = node.rules().closed.unwrap();
+    let Closed { ports, addresses, .. } = node.rules().closed.unwrap();
     assert_eq!(ports.len(), 64);
     assert!(addresses.is_empty());
+}
+
+#[test]
+fn clients_behind_a_tunnel_are_refused_and_pods_are_not() {
+    let mut node = with_closed_ipv4();
+    let tunnel = Interface { index: 50, no_arp: true, ..interface("wg0", &["10.66.0.1/24"]) };
+    let of_pods = Interface { index: 51, bridge: true, ..interface("pods", &["10.244.0.1/24"]) };
+    node.view.interfaces.by_name.extend([tunnel, of_pods].map(|nic| (nic.name.clone(), nic)));
+
+    let Rules { interfaces, closed, .. } = node.rules();
+
+    let refused = closed.unwrap().interfaces;
+    assert!(refused.is_superset(&interfaces));
+    assert!(refused.contains(&50));
+    assert!(!refused.contains(&51));
 }

@@ -5,17 +5,18 @@ use ironlb_model::Closed;
 use super::*;
 
 fn load(site: &Site, closed: Closed) -> LoadedTable {
+    let closed = Closed { interfaces: [LAN_INDEX].into(), ..closed };
     site.load(1, "t", Feature::Closed, &Rules { closed: Some(closed), ..site.rules(1) })
 }
 
 fn port_80(site: &Site, transport: Transport) -> Closed {
-    Closed { ports: vec![(site.vip(), Port { transport, number: 80 })], addresses: Vec::new() }
+    Closed { ports: vec![(site.vip(), Port { transport, number: 80 })], ..Closed::default() }
 }
 
 #[test]
 fn new_connection_is_refused_and_an_open_one_survives() {
     for site in sites() {
-        for closed in [port_80(&site, Transport::Tcp), Closed { ports: Vec::new(), addresses: vec![site.vip()] }] {
+        for closed in [port_80(&site, Transport::Tcp), Closed { addresses: vec![site.vip()], ..Closed::default() }] {
             let open = site.open();
 
             let _table = load(&site, closed);

@@ -158,6 +158,7 @@ impl Site {
             echo_address: Some(self.address(0, n)),
             rejected: Some(Rejected { open_ports, drops_returned: true, ..Rejected::default() }),
             closed: Some(Closed {
+                interfaces: [LAN_INDEX].into(),
                 ports: vec![(vip, Port { transport: Transport::Udp, number: 53 })],
                 addresses: vec![],
             }),

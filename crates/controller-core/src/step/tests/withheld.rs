@@ -9,8 +9,8 @@ use std::sync::Arc;
 use ironlb_announce::{Established, LocalView};
 use ironlb_model::well_known::condition::{ANNOUNCED, ROUTE_RESTRICTIONS};
 use ironlb_model::{
-    ConflictDetection, Eip, InterfaceChoice, InterfaceName, IpFamily, Pools, Reason, Record, ReportedConflict, Service,
-    ServiceId, Snapshot, SpeakerReport, WallTime,
+    Announcement, ConflictDetection, Eip, InterfaceChoice, InterfaceName, IpFamily, Pools, Reason, Record,
+    ReportedConflict, Service, ServiceId, Snapshot, SpeakerReport, WallTime,
 };
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -306,14 +306,11 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
         check(!cluster.service(LIVE).marks(live).is_unannounced, || format!("{live} is unannounced again"))?;
     }
 
+    check(cluster.is_announced(live), || format!("{live} is no longer announced"))?;
+    let interface = cluster.speaker.answering.get(&live);
+    check(layout.with_bgp || interface == Some(&layout.interface()), || format!("{live} is on {interface:?}"))?;
     // Outside the subnets of the nodes, only the Eip names the LAN.
     let is_lan_known = cluster.conflict_detection().is_some() || layout.lan == Lan::NodeSubnet;
-    if is_lan_known || layout.with_bgp || cluster.speaker.last_eip.contains_key(&live) {
-        check(cluster.is_announced(live), || format!("{live} is no longer announced"))?;
-    } else {
-        let shown = cluster.service(LIVE).condition(ANNOUNCED).unwrap();
-        check(shown.reason == Reason::NoMatchingEip, || format!("{LIVE} shows {shown:?}"))?;
-    }
     if is_lan_known && cluster.is_released() {
         check(cluster.is_announced(withheld), || format!("{withheld} is still withheld"))?;
     }
@@ -401,6 +398,25 @@ fn address_of_a_deleted_layer2_eip_gets_no_route_if_bgp_is_set_up_later() {
     cluster.settle();
 
     assert!(!cluster.has_route());
+}
+
+/// The reason `External` of the Service would stop the route too, but another address can replace it.
+#[test]
+fn address_of_a_deleted_eip_that_only_allocated_gets_no_route() {
+    let layout = Layout { lan: Lan::Vlan, with_bgp: false, is_restored: false };
+    let mut cluster = TestCluster::new(layout, |_| {});
+    let lan = layout.eip("a", 1, ConflictDetection::Enforce);
+    cluster.write(Eip { announcement: Announcement::Bgp, bgp_enabled: Some(false), ..lan });
+    cluster.settle();
+    cluster.perform(Op::Delete("a"));
+    let live = Arc::make_mut(cluster.snapshot.services.get_mut(&service(LIVE).id).unwrap());
+    live.conditions.retain(|shown| shown.kind != ANNOUNCED);
+
+    cluster.perform(Op::RestartSpeaker);
+    cluster.settle();
+
+    assert!(!cluster.has_route());
+    assert_eq!(cluster.service(LIVE).condition(ANNOUNCED).unwrap().reason, "NoMatchingEip");
 }
 
 /// A speaker can start before a controller has copied the mark to the condition.
