@@ -172,6 +172,9 @@ impl Lan {
         self.hear_any(now);
         self.members.hear_host(frame);
         self.own_link.hear(frame);
+        if frame.kind == FrameKind::Reply && self.prober.hear_reply(frame.address, frame.mac, node) {
+            return;
+        }
 
         // A router with proxy ARP can reply to a request with a source, and still pass the test with `NO_HOST`.
         let is_node = node.is_some() || self.members.tested().is_some_and(|owner| owner.has_mac(frame.mac));
@@ -395,8 +398,7 @@ impl Lan {
             self.run_answer_check();
         }
 
-        let probes = self.prober.take_probes();
-        if !probes.is_empty() {
+        while let Some(probes) = Some(self.prober.take_probes()).filter(|probes| !probes.is_empty()) {
             self.outputs.push_back(Output::Probe(probes));
         }
         if self.link.is_up {

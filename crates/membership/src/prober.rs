@@ -2,6 +2,9 @@
 //!
 //! A *series* has up to three probes for one address. Its caller repeats a `run_*_series` call at each step: the call
 //! queues the next probe when that is due, and returns the result at the end. [`Prober::take_probes`] has the queue.
+//!
+//! In IPv4, a broadcast for the address of another host has a source, so that the host sees no conflict. Proxy ARP or a
+//! switch may reply to it. So a reply counts only after a *confirmation*: a probe without a source to that MAC address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -21,6 +24,9 @@ pub(crate) const KERNEL_PROBE_INTERVAL: Duration = Duration::from_millis(20);
 /// The same for a new vip. Chosen: a slow host does not matter, and a new Service is reachable after a second. RFC 5227
 /// needs 4 to 7 s.
 const NEW_VIP_PROBE_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The same for a confirmation. Chosen: all three take as long as one probe of a new vip.
+const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The same for a vip that may have an owner. Chosen: clients wait for the new owner, and speakers answer at once.
 const OWNER_PROBE_INTERVAL: Duration = Duration::from_millis(80);
@@ -53,6 +59,13 @@ pub(crate) const NEW_VIP_PROBE_TIME: Duration = NEW_VIP_PROBE_INTERVAL.saturatin
 
 /// Further vips wait for the end of another series. Chosen: for new vips, a node sends at most 350 probes in a second.
 pub(crate) const MAX_PARALLEL_SERIES: usize = 100;
+
+/// The most hosts that get a confirmation for one address. One host can reply with many MAC addresses. Chosen: more
+/// than the routers of a LAN.
+const MAX_CONFIRMED_HOSTS: usize = 16;
+
+const WITHOUT_SOURCE: Probe = Probe { to: MacAddr::BROADCAST, kind: ProbeKind::Vip };
+const WITH_SOURCE: Probe = Probe { to: MacAddr::BROADCAST, kind: ProbeKind::NewVip };
 
 /// A host that answers for one of these addresses answers for any address: it does proxy ARP.
 pub(crate) const NO_HOST: [IpAddr; 2] = [IpAddr::V4(NO_HOST_V4), IpAddr::V6(NO_HOST_V6)];
@@ -112,6 +125,32 @@ impl Series {
     }
 }
 
+/// The series for one vip, and its results so far.
+#[derive(Debug, Clone, Default)]
+struct VipSeries {
+    series: Series,
+    answers: Answers,
+    last_probe: Option<Probe>,
+    /// True after a probe [`WITH_SOURCE`]. From then on, replies go to the next two fields and not to `answers`.
+    doubts_replies: bool,
+    confirmations: BTreeMap<MacAddr, Series>,
+    replying_nodes: BTreeMap<MacAddr, NodeName>,
+}
+
+impl VipSeries {
+    /// When the next probe is due, or the series ends. Open confirmations delay the end, but not without a limit.
+    fn next_step_at(&self) -> AwakeTime {
+        let Series { next_at, .. } = self.series;
+        if !self.series.is_complete() {
+            return next_at;
+        }
+        let is_open = |(host, one): (&MacAddr, &Series)| !one.is_complete() && !self.answers.hosts.contains(host);
+        let latest = next_at + NEW_VIP_PROBE_INTERVAL;
+        let ends = self.confirmations.iter().map(|entry| if is_open(entry) { latest } else { entry.1.next_at });
+        ends.fold(next_at, AwakeTime::max).min(latest)
+    }
+}
+
 /// A silent node, and the hosts whose answers show that this node is not cut off.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct KernelTarget<'a> {
@@ -125,12 +164,16 @@ pub(crate) struct Prober {
     now: AwakeTime,
     /// The number of LANs of this node.
     lans: u32,
-    vips: BTreeMap<Purpose, BTreeMap<IpAddr, (Series, Answers)>>,
+    vips: BTreeMap<Purpose, BTreeMap<IpAddr, VipSeries>>,
+    /// For each address of [`Prober::search_node`]: until when a reply is expected, and the hosts that have replied.
+    searches: BTreeMap<IpAddr, (AwakeTime, BTreeSet<MacAddr>)>,
     /// The hosts that do proxy ARP.
     proxies: BTreeSet<MacAddr>,
     /// The times of the probes that count for [`KERNEL_PROBES_PER_SECOND`].
     recent_kernel_probes: Vec<AwakeTime>,
     outgoing: Probes,
+    /// These wait until `outgoing` has no other probe for their address.
+    due_confirmations: BTreeMap<(IpAddr, MacAddr), ProbeKind>,
 }
 
 impl Prober {
@@ -141,6 +184,7 @@ impl Prober {
     pub(crate) fn set_time(&mut self, now: AwakeTime) {
         self.now = now;
         self.recent_kernel_probes.retain(|at| now < *at + Duration::from_secs(1));
+        self.searches.retain(|_, (until, _)| now < *until);
     }
 
     /// Divides the periodic probes of the node among this number of LANs.
@@ -154,13 +198,46 @@ impl Prober {
 
     /// The next step of a series for a vip.
     pub(crate) fn deadline(&self) -> Option<AwakeTime> {
-        let steps = self.vips.values().flat_map(BTreeMap::values).map(|(series, _)| series.next_at);
+        let all = self.vips.values().flat_map(BTreeMap::values);
+        let steps = all.flat_map(|one| one.confirmations.values().map(|to| to.next_at).chain([one.next_step_at()]));
         steps.filter(|at| *at > self.now).min()
     }
 
     /// Queues a probe to all hosts for each of these addresses.
     pub(crate) fn broadcast(&mut self, addresses: impl IntoIterator<Item = IpAddr>, kind: ProbeKind) {
         self.outgoing.extend(addresses.into_iter().map(|address| (address, Probe { to: MacAddr::BROADCAST, kind })));
+    }
+
+    /// Sends a request with a source for the address of a node. In IPv4, each host that replies gets a confirmation.
+    pub(crate) fn search_node(&mut self, address: IpAddr, to: MacAddr) {
+        self.outgoing.insert(address, Probe { to, kind: ProbeKind::NodeSearch });
+        if address.is_ipv4() {
+            self.searches.insert(address, (self.now + HOST_PROBE_INTERVAL, BTreeSet::new()));
+        }
+    }
+
+    /// Takes a reply to a request with a source. Returns true if the reply must not go to [`Prober::hear`].
+    pub(crate) fn hear_reply(&mut self, address: IpAddr, host: MacAddr, node: Option<&NodeName>) -> bool {
+        if host == MacAddr::BROADCAST {
+            return true;
+        }
+        if let Some((_, hosts)) = self.searches.get_mut(&address)
+            && hosts.len() < MAX_CONFIRMED_HOSTS
+            && hosts.insert(host)
+        {
+            self.due_confirmations.insert((address, host), ProbeKind::Node);
+        }
+
+        let mut all = self.vips.values_mut().filter_map(|vips| vips.get_mut(&address));
+        let Some(one) = all.find(|one| one.doubts_replies) else { return false };
+        if let Some(node) = node {
+            one.replying_nodes.insert(host, node.clone());
+        } else if !self.proxies.contains(&host) && one.confirmations.len() < MAX_CONFIRMED_HOSTS {
+            let confirmation = one.confirmations.entry(host).or_default();
+            // A further reply gets only one more, because a proxy replies to each probe, and switches limit ARP.
+            confirmation.sent = confirmation.sent.min(PROBES_IN_A_SERIES - 1);
+        }
+        true
     }
 
     /// Notes that a host has answered for this address. `node` is set if the host is a node of the cluster.
@@ -171,14 +248,17 @@ impl Prober {
 
         // Only a host outside the cluster can be a proxy, so the answer check looks for one only after such an answer.
         let test = self.vips.get(&Purpose::AnswerCheck).and_then(|vips| vips.get(&address));
-        let is_first_foreign_answer = node.is_none() && test.is_some_and(|(_, answers)| answers.outsider().is_none());
+        let is_first_foreign_answer = node.is_none() && test.is_some_and(|test| test.answers.outsider().is_none());
         if is_first_foreign_answer && !self.proxies.contains(&host) {
             self.broadcast([no_host(address)], ProbeKind::Vip);
         }
 
-        for (_, answers) in self.vips.values_mut().filter_map(|vips| vips.get_mut(&address)) {
-            answers.hosts.insert(host);
-            answers.nodes.extend(node.map(|node| (host, node.clone())));
+        for one in self.vips.values_mut().filter_map(|vips| vips.get_mut(&address)) {
+            if one.answers.hosts.insert(host) && one.confirmations.contains_key(&host) {
+                // A switch with ARP suppression may keep the broadcast for this address from a proxy.
+                self.due_confirmations.insert((no_host(address), host), ProbeKind::Vip);
+            }
+            one.answers.nodes.extend(node.map(|node| (host, node.clone())));
         }
     }
 
@@ -222,17 +302,29 @@ impl Prober {
     }
 
     /// Begins or continues the series before a claim. Returns the answers at its end. `is_new`: no node has answered
-    /// for the vip yet.
-    pub(crate) fn run_claim_series(&mut self, vip: IpAddr, is_new: bool) -> Option<Answers> {
+    /// for the vip yet. `counts_nodes`: the answer of a node would prevent the claim.
+    pub(crate) fn run_claim_series(&mut self, vip: IpAddr, is_new: bool, counts_nodes: bool) -> Option<Answers> {
         let pause = if is_new { NEW_VIP_PROBE_INTERVAL } else { OWNER_PROBE_INTERVAL };
-        self.advance(Purpose::Claim, vip, pause, |_| false)
+        let choose = |so_far: &VipSeries| match so_far.answers.outsider() {
+            _ if !is_new || vip.is_ipv6() => WITHOUT_SOURCE,
+            Some(to) => Probe { to, kind: ProbeKind::Vip },
+            // A switch may reply from an old entry. Only a real owner also answers the probes that would poll it.
+            None if counts_nodes && !so_far.replying_nodes.is_empty() => WITHOUT_SOURCE,
+            None => WITH_SOURCE,
+        };
+        self.advance(Purpose::Claim, vip, pause, |_| false, choose)
     }
 
     /// Begins or continues the series for a vip that `host` uses. At its end, returns true if the host has answered.
     pub(crate) fn run_conflict_series(&mut self, vip: IpAddr, host: MacAddr) -> Option<bool> {
-        let answers =
-            self.advance(Purpose::Conflict, vip, CONFLICT_PROBE_INTERVAL, |answers| answers.hosts.contains(&host))?;
-        Some(answers.hosts.contains(&host))
+        let has_answered = |answers: &Answers| answers.hosts.contains(&host);
+        let choose = |so_far: &VipSeries| match so_far.series.sent + 1 {
+            _ if vip.is_ipv6() => WITHOUT_SOURCE,
+            // The host has fallen silent, or unicast does not reach it.
+            PROBES_IN_A_SERIES => WITH_SOURCE,
+            _ => Probe { to: host, kind: ProbeKind::Vip },
+        };
+        self.advance(Purpose::Conflict, vip, CONFLICT_PROBE_INTERVAL, has_answered, choose).as_ref().map(has_answered)
     }
 
     /// The number of series of [`Prober::run_conflict_series`] that together have the rate of periodic probes.
@@ -248,11 +340,17 @@ impl Prober {
         vip: IpAddr,
         is_enough: impl FnOnce(&Answers) -> bool,
     ) -> Option<Answers> {
-        self.advance(purpose, vip, self.periodic_interval(), is_enough)
+        let choose = |VipSeries { series, answers, .. }: &VipSeries| {
+            // A filter may drop probes without a source.
+            let is_unanswered = series.sent > 0 && answers.hosts.is_empty();
+            let has_source = purpose == Purpose::AnswerCheck && (is_unanswered || answers.had_source);
+            Probe { to: MacAddr::BROADCAST, kind: if has_source { ProbeKind::UnansweredVip } else { ProbeKind::Vip } }
+        };
+        self.advance(purpose, vip, self.periodic_interval(), is_enough, choose)
     }
 
     /// Begins the series for this vip if there is room, and queues its next probe when that is due. `pause` is the time
-    /// for the answers to each probe.
+    /// for the answers to each probe, and `choose` returns the next probe.
     ///
     /// Returns the answers once, after the last pause, and then forgets the series. The next call begins a new one.
     fn advance(
@@ -261,36 +359,58 @@ impl Prober {
         vip: IpAddr,
         pause: Duration,
         is_enough: impl FnOnce(&Answers) -> bool,
+        choose: impl FnOnce(&VipSeries) -> Probe,
     ) -> Option<Answers> {
         let vips = self.vips.entry(purpose).or_default();
         if vips.len() >= MAX_PARALLEL_SERIES && !vips.contains_key(&vip) {
             return None;
         }
-        let (series, answers) = vips.entry(vip).or_default();
-        if self.now < series.next_at {
+        let one = vips.entry(vip).or_default();
+        one.confirmations.retain(|host, _| !self.proxies.contains(host));
+        if self.now < one.next_step_at() {
             return None;
         }
 
-        answers.hosts.retain(|host| !self.proxies.contains(host));
-        if series.is_complete() || (series.sent > 0 && is_enough(answers)) {
-            return vips.remove(&vip).map(|(_, answers)| answers);
+        one.answers.hosts.retain(|host| !self.proxies.contains(host));
+        if one.series.is_complete() || (one.series.sent > 0 && is_enough(&one.answers)) {
+            if one.last_probe != Some(WITHOUT_SOURCE) {
+                one.answers.nodes.append(&mut one.replying_nodes);
+            }
+            return vips.remove(&vip).map(|one| one.answers);
         }
 
-        // A filter may drop probes without a source.
-        let is_unanswered = series.sent > 0 && answers.hosts.is_empty();
-        let has_source = purpose == Purpose::AnswerCheck && (is_unanswered || answers.had_source);
-        *series = series.with_probe(self.now + pause);
+        let probe = choose(one);
+        one.series = one.series.with_probe(self.now + pause);
+        one.last_probe = Some(probe);
+        one.doubts_replies |= probe == WITH_SOURCE;
         match purpose {
             // A claim looks for proxy ARP with each probe. It cannot wait for a further one, because some proxies answer
             // late on purpose.
             Purpose::Claim => self.broadcast([no_host(vip)], ProbeKind::Vip),
             // Only the answers to the last probe count.
             Purpose::Conflict | Purpose::Poll | Purpose::AnswerCheck => {
-                *answers = Answers { had_source: has_source, ..Answers::default() }
+                one.answers = Answers { had_source: probe.kind == ProbeKind::UnansweredVip, ..Answers::default() }
             }
         }
-        self.broadcast([vip], if has_source { ProbeKind::UnansweredVip } else { ProbeKind::Vip });
+        self.outgoing.insert(vip, probe);
         None
+    }
+
+    /// Queues the confirmations that are due, as far as their addresses have no other probe.
+    fn confirm_replies(&mut self) {
+        for (vip, one) in self.vips.values_mut().flatten() {
+            for (host, confirmation) in &mut one.confirmations {
+                if self.now >= confirmation.next_at && !confirmation.is_complete() && !one.answers.hosts.contains(host)
+                {
+                    *confirmation = confirmation.with_probe(self.now + CONFIRMATION_INTERVAL);
+                    self.due_confirmations.insert((*vip, *host), ProbeKind::Vip);
+                }
+            }
+        }
+        self.due_confirmations.retain(|&(address, to), &mut kind| {
+            let probe = Probe { to, kind };
+            *self.outgoing.entry(address).or_insert(probe) != probe
+        });
     }
 
     /// Ends the series of the vips for which `is_kept` is false.
@@ -298,8 +418,9 @@ impl Prober {
         self.vips.entry(purpose).or_default().retain(|vip, _| is_kept(vip));
     }
 
-    /// The addresses to probe now.
+    /// The addresses to probe now. Call it until it returns none, because an address can have several probes.
     pub(crate) fn take_probes(&mut self) -> Probes {
+        self.confirm_replies();
         // A host can stop doing proxy ARP. The next claim or answer check finds the proxies again.
         let is_running = |purpose| self.vips.get(&purpose).is_some_and(|vips| !vips.is_empty());
         if !is_running(Purpose::Claim) && !is_running(Purpose::AnswerCheck) {
@@ -323,7 +444,7 @@ mod tests {
     fn probe(prober: &mut Prober, hosts: &[(MacAddr, &[IpAddr])]) -> Vec<MacAddr> {
         let began = prober.now();
         loop {
-            let answers = prober.run_claim_series(VIP, true);
+            let answers = prober.run_claim_series(VIP, true, false);
             for address in prober.take_probes().into_keys() {
                 let answering = hosts.iter().filter(|(_, addresses)| addresses.contains(&address));
                 answering.for_each(|(host, _)| prober.hear(address, *host, None));
@@ -342,7 +463,7 @@ mod tests {
         let mut left: BTreeSet<IpAddr> = (0..1000_u32).map(|n| IpAddr::from(n.to_be_bytes())).collect();
         for millis in (0..12_000_u16).step_by(25) {
             prober.set_time(AwakeTime::from_millis(millis.into()));
-            left.retain(|vip| prober.run_claim_series(*vip, true).is_none());
+            left.retain(|vip| prober.run_claim_series(*vip, true, false).is_none());
             frames += prober.take_probes().keys().filter(|address| !NO_HOST.contains(address)).count();
             assert!(frames <= usize::from(100 * (1 + millis / 300)), "{frames} frames after {millis} ms");
         }
@@ -361,6 +482,137 @@ mod tests {
         assert_eq!(probe(prober, &[(proxy, &[VIP])]), [proxy], "proxy ARP is off now");
     }
 
+    /// A host that replies to each request with a source.
+    #[derive(Clone, Copy, Default)]
+    struct Replier {
+        mac: u8,
+        is_node: bool,
+        delay_millis: u64,
+        /// It answers unicast probes for these addresses, except the first `lost` ones.
+        has: &'static [IpAddr],
+        lost: usize,
+    }
+
+    struct Outcome {
+        answers: Answers,
+        millis: u64,
+        /// The probes for the vip, each with its time.
+        probes: Vec<(u64, Probe)>,
+    }
+
+    /// Probes a new vip behind a switch that drops broadcasts without a source.
+    fn claim_beside(hosts: &[Replier], counts_nodes: bool) -> Outcome {
+        let (mut prober, mut hosts, mut probes) = (Prober::default(), hosts.to_vec(), Vec::new());
+        for millis in 0..2000 {
+            prober.set_time(AwakeTime::from_millis(millis));
+            for host in hosts.iter().filter(|host| millis > host.delay_millis) {
+                if probes.contains(&(millis - host.delay_millis - 1, WITH_SOURCE)) {
+                    prober.hear_reply(VIP, MacAddr([host.mac; 6]), host.is_node.then_some(&"n2".into()));
+                }
+            }
+            if let Some(answers) = prober.run_claim_series(VIP, true, counts_nodes) {
+                return Outcome { answers, millis, probes };
+            }
+
+            let batches = std::iter::from_fn(|| Some(prober.take_probes()).filter(|batch| !batch.is_empty()));
+            let mut sent: Vec<_> = batches.flatten().collect();
+            probes.extend(sent.iter().filter(|(address, _)| *address == VIP).map(|(_, probe)| (millis, *probe)));
+            sent.retain(|(_, probe)| probe.kind == ProbeKind::Vip);
+            for (address, probe) in sent {
+                let Some(host) = hosts.iter_mut().find(|host| probe.to == MacAddr([host.mac; 6])) else { continue };
+                if host.lost == 0 && host.has.contains(&address) {
+                    prober.hear(address, probe.to, None);
+                }
+                host.lost = host.lost.saturating_sub(1);
+            }
+        }
+        panic!("the series does not end");
+    }
+
+    #[test]
+    fn only_a_confirmed_reply_is_a_conflict_and_only_an_open_confirmation_delays_the_claim() {
+        struct Row {
+            name: &'static str,
+            hosts: Vec<Replier>,
+            is_used: bool,
+            is_delayed: bool,
+        }
+        let host = Replier { mac: 4, has: &[VIP], ..Replier::default() };
+        let proxy = Replier { mac: 2, ..Replier::default() };
+        let late = |replier| Replier { delay_millis: 850, ..replier };
+        let for_all = Replier { has: &[VIP, NO_HOST[0]], ..proxy };
+        let rows = [
+            Row { name: "no reply", hosts: vec![], is_used: false, is_delayed: false },
+            Row { name: "a host", hosts: vec![host], is_used: true, is_delayed: false },
+            Row { name: "lost frames", hosts: vec![Replier { lost: 4, ..host }], is_used: true, is_delayed: false },
+            Row {
+                name: "a slow host",
+                hosts: vec![late(Replier { lost: 2, ..host })],
+                is_used: true,
+                is_delayed: true,
+            },
+            Row { name: "a proxy", hosts: vec![proxy], is_used: false, is_delayed: false },
+            Row { name: "a slow proxy", hosts: vec![late(proxy)], is_used: false, is_delayed: true },
+            Row { name: "a proxy and a host", hosts: vec![proxy, host], is_used: true, is_delayed: false },
+            Row { name: "a proxy that confirms", hosts: vec![for_all], is_used: false, is_delayed: false },
+            Row { name: "a slow one that confirms", hosts: vec![late(for_all)], is_used: false, is_delayed: false },
+            Row { name: "a node", hosts: vec![Replier { is_node: true, ..host }], is_used: false, is_delayed: false },
+        ];
+
+        for Row { name, hosts, is_used, is_delayed } in rows {
+            let Outcome { answers, millis, probes } = claim_beside(&hosts, false);
+
+            assert_eq!(answers.outsider(), is_used.then_some(MacAddr([host.mac; 6])), "{name}");
+            assert_eq!(millis > 900, is_delayed, "{name}: {millis} ms");
+            assert!(millis <= 1200, "{name}: {millis} ms");
+            assert!(probes.iter().all(|(_, probe)| *probe != WITHOUT_SOURCE), "{name}: {probes:?}");
+        }
+    }
+
+    #[test]
+    fn a_host_gets_its_confirmation_at_once_and_then_all_probes() {
+        let to_host = Probe { to: MacAddr([4; 6]), kind: ProbeKind::Vip };
+
+        let outcome = claim_beside(&[Replier { mac: 4, has: &[VIP], ..Replier::default() }], false);
+
+        assert_eq!(outcome.probes, [(0, WITH_SOURCE), (1, to_host), (300, to_host), (600, to_host)]);
+    }
+
+    #[test]
+    fn a_node_gets_no_confirmation() {
+        let outcome = claim_beside(&[Replier { mac: 4, is_node: true, ..Replier::default() }], false);
+
+        assert_eq!(outcome.probes, [0, 300, 600].map(|millis| (millis, WITH_SOURCE)));
+    }
+
+    #[test]
+    fn without_hellos_an_old_entry_of_a_switch_is_no_owner() {
+        let entry = Replier { mac: 4, is_node: true, ..Replier::default() };
+
+        assert_eq!(claim_beside(&[entry], true).answers, Answers::default());
+
+        let after_the_last_probe = claim_beside(&[Replier { delay_millis: 700, ..entry }], true);
+        assert_eq!(after_the_last_probe.answers.nodes.len(), 1, "the node may just have claimed the vip");
+    }
+
+    #[test]
+    fn each_host_that_replies_for_a_node_gets_one_confirmation() {
+        let (node, hosts) = (IpAddr::from([192, 0, 2, 1]), [MacAddr([2; 6]), MacAddr([4; 6])]);
+        let mut prober = Prober::default();
+        prober.search_node(node, MacAddr::BROADCAST);
+        prober.take_probes();
+
+        for to in hosts.into_iter().chain([MacAddr::BROADCAST]) {
+            prober.hear_reply(node, to, None);
+        }
+
+        for to in hosts {
+            assert_eq!(prober.take_probes(), [(node, Probe { to, kind: ProbeKind::Node })].into());
+            prober.hear_reply(node, to, None);
+        }
+        assert_eq!(prober.take_probes(), Probes::new());
+    }
+
     #[test]
     fn gateways_and_the_link_test_get_probes_with_a_source() {
         let [gateway, silent, watched] = [1, 2, 3].map(|last| IpAddr::from([192, 0, 2, last]));
@@ -370,13 +622,13 @@ mod tests {
         prober.probe_link(silent, target.mac);
         prober.probe_link(watched, MacAddr([4; 6]));
         prober.probe_node(target, true);
-        prober.run_claim_series(VIP, true);
+        prober.run_claim_series(VIP, true, false);
 
         let probes = prober.take_probes();
         assert_eq!(probes[&gateway].kind, ProbeKind::Link);
         assert_eq!(probes[&watched].kind, ProbeKind::Link);
         assert_eq!(probes[&silent].kind, ProbeKind::Node, "a switch could answer a probe with a source");
-        assert_eq!(probes[&VIP].kind, ProbeKind::Vip);
+        assert_eq!(probes[&VIP].kind, ProbeKind::NewVip);
     }
 
     #[test]

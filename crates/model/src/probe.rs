@@ -22,16 +22,21 @@ pub struct Probe {
 /// What a probe is for, which decides its source address (`docs/design/membership.md#probes`).
 ///
 /// Some filters drop a probe without a source. But proxy ARP and some switches answer a probe with a source, even if
-/// the address has no host.
+/// the address has no host. A broadcast without a source can harm the host: dhcpcd gives up its address after two of
+/// them in 10 s.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeKind {
     /// For a vip. It has no source.
     Vip,
+    /// For an IPv4 vip that another host may use. It has a source if the interface is in the vip's subnet.
+    NewVip,
     /// For a vip whose answer check got no answer. It has any address of the interface as its source.
     UnansweredVip,
-    /// For a node that may be dead. It has a source only in IPv6: without one, a node that is just testing its address
-    /// would find a conflict and give the address up (RFC 4862 section 5.4.3).
+    /// For a node that may be dead, by unicast. It has a source only in IPv6: without one, a node that is just testing
+    /// its address would find a conflict and give the address up (RFC 4862 section 5.4.3).
     Node,
+    /// For a node, by broadcast. It has any address of the interface as its source.
+    NodeSearch,
     /// For a gateway, or a host of the link test. In IPv4, it has a source if the interface is in the host's subnet.
     Link,
     /// For a node to which this one sends packets. It has the source that the kernel would choose.
@@ -48,15 +53,16 @@ impl ProbeKind {
         let mut own: Vec<Prefix> = of_family.filter(|own| own.addr() != address).copied().collect();
         own.sort_by_key(|own| (interface.secondary.contains(&own.addr()), !is_subnet(own), is_link_local(own)));
         let in_subnet = own.iter().find(|own| own.contains(&address)).map(Prefix::addr);
+        let any = own.first().map(Prefix::addr);
         // Hosts learn the source, and the link-local address is the least likely to be another host's too.
         let link_local = if address.is_ipv6() { interface.link_local().map(IpAddr::V6) } else { None };
 
         match self {
             Self::Vip => None,
-            Self::UnansweredVip => link_local.or(in_subnet).or(own.first().map(Prefix::addr)),
+            Self::UnansweredVip | Self::NodeSearch => link_local.or(in_subnet).or(any),
             Self::Node if address.is_ipv4() => None,
-            Self::Node | Self::Link => link_local.or(in_subnet),
-            Self::Resolution => in_subnet.or(link_local),
+            Self::Node | Self::Link | Self::NewVip => link_local.or(in_subnet),
+            Self::Resolution => in_subnet.or(link_local).or(any),
         }
     }
 }
@@ -138,11 +144,18 @@ mod tests {
             Row { kind: Node, own: all, target: "10.0.1.9", source: None },
             Row { kind: Node, own: all, target: "fd00::9", source: Some("fe80::1") },
             Row { kind: Node, own: &["fd00::1/64"], target: "fd00::9", source: Some("fd00::1") },
+            Row { kind: NodeSearch, own: all, target: "10.0.1.9", source: Some("10.0.1.1") },
+            Row { kind: NodeSearch, own: all, target: "192.0.2.9", source: Some("10.0.0.1") },
+            Row { kind: NodeSearch, own: all, target: "fd00::9", source: Some("fe80::1") },
+            Row { kind: NodeSearch, own: &["fe80::1/64"], target: "10.0.1.9", source: None },
+            Row { kind: NewVip, own: all, target: "10.0.1.9", source: Some("10.0.1.1") },
+            Row { kind: NewVip, own: all, target: "192.0.2.9", source: None },
             Row { kind: Link, own: all, target: "10.0.1.9", source: Some("10.0.1.1") },
             Row { kind: Link, own: all, target: "192.0.2.9", source: None },
             Row { kind: Link, own: all, target: "fd00::9", source: Some("fe80::1") },
             Row { kind: Link, own: &[], target: "fd00::9", source: None },
             Row { kind: Resolution, own: all, target: "10.0.1.9", source: Some("10.0.1.1") },
+            Row { kind: Resolution, own: &["10.0.0.1/32"], target: "10.0.0.9", source: Some("10.0.0.1") },
             Row { kind: Resolution, own: all, target: "fd00::9", source: Some("fd00::1") },
         ];
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::ProbeKind;
+use ironlb_model::{MacAddr, ProbeKind};
 
 use crate::prober::{
     FAST_HOST_PROBE_INTERVAL, HOST_PROBE_INTERVAL, IDLE_HOST_PROBE_INTERVAL, KernelTarget, PROBES_IN_A_SERIES, Prober,
@@ -49,7 +49,7 @@ impl Hearing {
     pub(crate) fn search_hosts(
         &mut self,
         gateways: &BTreeSet<IpAddr>,
-        nodes: Vec<IpAddr>,
+        nodes: Vec<(IpAddr, Option<MacAddr>)>,
         is_urgent: bool,
         prober: &mut Prober,
     ) {
@@ -58,8 +58,13 @@ impl Hearing {
             return;
         }
 
+        for (address, known_mac) in nodes {
+            // A switch replies to a broadcast for a node that hangs, and pod failover would take that reply for the
+            // answer to its own probe. So a known node gets a broadcast only while no host answers.
+            let to = known_mac.filter(|_| address.is_ipv4() && self.unanswered == 0);
+            prober.search_node(address, to.unwrap_or(MacAddr::BROADCAST));
+        }
         self.unanswered = self.unanswered.saturating_add(1);
-        prober.broadcast(nodes, ProbeKind::Node);
         self.probe_gateways(gateways, prober);
         // A client may be the only other host.
         prober.listen_for_clients();
@@ -131,8 +136,6 @@ impl Hearing {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use ironlb_model::MacAddr;
-
     use super::*;
 
     const GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
@@ -173,6 +176,19 @@ mod tests {
 
         hearing.hear(AwakeTime::from_secs(1));
         assert!(!hearing.finds_no_host());
+    }
+
+    #[test]
+    fn a_known_node_gets_a_broadcast_only_while_no_host_answers() {
+        let (node, mac) = (IpAddr::from([192, 0, 2, 2]), MacAddr([2; 6]));
+        let (mut hearing, mut prober) = (Hearing::default(), Prober::default());
+
+        for (second, wanted) in [(2, mac), (4, MacAddr::BROADCAST)] {
+            prober.set_time(AwakeTime::from_secs(second));
+            hearing.search_hosts(&BTreeSet::new(), vec![(node, Some(mac))], true, &mut prober);
+
+            assert_eq!(prober.take_probes()[&node].to, wanted, "after {second} s");
+        }
     }
 
     #[test]

@@ -277,7 +277,7 @@ impl Member {
 
     /// A host has sent a frame from an address, which may be that of the node.
     pub(crate) fn hear_host(&mut self, frame: HostFrame, awake: AwakeTime) {
-        // In IPv4, the probes of a node have no source. Proxy ARP or a switch may have sent any other reply.
+        // In IPv4, only the answer to a probe without a source counts. Proxy ARP or a switch may have sent a reply.
         let may_be_proxied = frame.kind == FrameKind::Reply && frame.address.is_ipv4();
         if may_be_proxied || !self.addresses.contains(&frame.address) {
             return;
@@ -368,6 +368,11 @@ impl Member {
 
     pub(crate) fn mac(&self) -> MacAddr {
         self.mac
+    }
+
+    /// The MAC address that has answered for the node's own address, or else that of its hellos.
+    pub(crate) fn answering_mac(&self) -> MacAddr {
+        self.resolved_mac.unwrap_or(self.mac)
     }
 
     /// True if the hellos of the node have this MAC address, or if it has answered for the node's own address.

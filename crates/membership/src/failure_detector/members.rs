@@ -315,7 +315,9 @@ impl Members {
     /// Probes the gateways and some nodes if no speaker is alive, because then nothing else shows that the link works.
     pub(crate) fn search_hosts(&mut self, gateways: &BTreeSet<IpAddr>, has_waiting_vips: bool, prober: &mut Prober) {
         if self.misses_all_of_subnet() {
-            let nodes: Vec<_> = self.expected_alive().filter_map(|other| other.address).take(PROBED_NODES).collect();
+            let mac = |other: &Expected| self.last_interface_of(&other.node).map(Member::answering_mac);
+            let nodes = self.expected_alive().filter_map(|other| Some((other.address?, mac(other))));
+            let nodes = nodes.take(PROBED_NODES).collect();
             let is_urgent = has_waiting_vips || self.is_searching();
             self.hearing.search_hosts(gateways, nodes, is_urgent, prober);
         } else if self.is_alone() {

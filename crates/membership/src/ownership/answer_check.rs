@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{MacAddr, ProbeKind, SplitMix64, fnv};
+use ironlb_model::{MacAddr, SplitMix64, fnv};
 
 use crate::failure_detector::member::Member;
 use crate::prober::{Answers, Prober, Purpose};
@@ -90,9 +90,9 @@ impl AnswerCheck {
             repeats_single_answer = !is_enough && answers.hosts.len() == 1;
             is_enough
         });
-        if repeats_single_answer {
+        if repeats_single_answer && let Some(address) = owner.addresses().first() {
             // The host may be a wireless bridge, which also answers for the owner's own address.
-            prober.broadcast(owner.addresses().first().copied(), ProbeKind::Node);
+            prober.search_node(*address, MacAddr::BROADCAST);
         }
         answers
     }
@@ -123,7 +123,7 @@ fn next_turn(vip: IpAddr, period: Duration, now: AwakeTime) -> AwakeTime {
 
 #[cfg(test)]
 mod tests {
-    use ironlb_model::NodeName;
+    use ironlb_model::{NodeName, ProbeKind};
 
     use super::*;
     use crate::prober::NO_HOST;

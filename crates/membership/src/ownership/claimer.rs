@@ -200,10 +200,11 @@ impl Claimer {
     /// Continues the probes of a free vip. Returns true if they have ended and this node may claim the vip.
     fn probe(&mut self, vip: IpAddr, members: &Members, prober: &mut Prober, outputs: &mut VecDeque<Output>) -> bool {
         let is_new = self.new.contains(&vip);
-        let Some(answers) = prober.run_claim_series(vip, is_new) else { return false };
-
         // The kernel of a node can answer for every vip. So its answer counts only if there are no hellos.
-        if !answers.nodes.is_empty() && members.cannot_rely_on_hellos() {
+        let counts_nodes = members.cannot_rely_on_hellos();
+        let Some(answers) = prober.run_claim_series(vip, is_new, counts_nodes) else { return false };
+
+        if counts_nodes && !answers.nodes.is_empty() {
             self.start_polling(vip, answers.nodes.keys().next().copied(), members.awake());
             return false;
         }

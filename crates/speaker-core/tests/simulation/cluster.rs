@@ -265,6 +265,8 @@ pub(crate) struct Cluster {
     pub(crate) has_wrong_clocks: bool,
     /// When each node probed a vip in `used`.
     pub(crate) conflict_probes: Vec<(u64, u32)>,
+    /// How many of these probes were IPv4 broadcasts without a source.
+    pub(crate) harmful_probes: usize,
     /// While this is set, each hello is added.
     pub(crate) recorded: Option<Vec<Vec<u8>>>,
     /// The nodes that have said in a hello that they leave.
@@ -354,6 +356,7 @@ impl Cluster {
             traffic: Traffic::default(),
             has_wrong_clocks: false,
             conflict_probes: Vec::new(),
+            harmful_probes: 0,
             recorded: None,
             left: BTreeSet::new(),
             offered: BTreeSet::new(),

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use ironlb_model::Service;
 
-use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
+use crate::cluster::{Bug, CLUSTER, Cluster, Fault, OUTSIDER};
 use crate::has_one_owner_each;
+use crate::site::vip;
 use crate::traffic::Kind;
 
 const MINUTE: u64 = 60_000;
@@ -51,6 +52,7 @@ fn vips_are_served_soon_after_the_other_host_gives_them_up() {
         let mut cluster = in_conflict(nodes, 5, 1);
         cluster.run(conflict_lasts);
         assert_eq!(reported_conflicts(&cluster), 5 * cluster.nodes.len());
+        assert_eq!(cluster.harmful_probes, 0, "{nodes} nodes");
 
         cluster.used.clear();
         cluster.run(served_within);
@@ -107,6 +109,38 @@ fn host_that_is_silent_for_less_than_three_seconds_keeps_its_address() {
         cluster.run(4321);
     }
     assert_eq!(cluster.watcher.moves, []);
+    assert_eq!(cluster.harmful_probes, 0);
+}
+
+#[test]
+fn only_a_host_that_answers_itself_keeps_a_new_vip() {
+    struct Row {
+        name: &'static str,
+        prepare: fn(&mut Cluster),
+    }
+    let rows = [
+        Row { name: "a plain LAN", prepare: |_| {} },
+        Row { name: "proxy ARP", prepare: |cluster| cluster.network.has_proxy = true },
+        Row { name: "a private VLAN's proxy", prepare: |cluster| cluster.network.has_private_vlan_proxy = true },
+        Row { name: "no hellos", prepare: |cluster| cluster.network.lacks_hellos = true },
+        Row {
+            name: "a switch with entries for the host",
+            prepare: |cluster| cluster.network.suppression = Some([(vip(0), OUTSIDER), (vip(1), OUTSIDER)].into()),
+        },
+    ];
+
+    for Row { name, prepare } in rows {
+        let mut cluster = Cluster::new(3, 2, 1, Bug::None);
+        cluster.forget_announcements();
+        cluster.used.insert(vip(0));
+        prepare(&mut cluster);
+
+        cluster.run(20_000);
+
+        assert_eq!(cluster.answering(CLUSTER, vip(0)).count(), 0, "{name}");
+        assert_eq!(cluster.answering(CLUSTER, vip(1)).count(), 1, "{name}");
+        assert_eq!(cluster.harmful_probes, 0, "{name}");
+    }
 }
 
 #[test]

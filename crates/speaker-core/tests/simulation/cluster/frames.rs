@@ -151,10 +151,12 @@ impl Cluster {
     /// Counts a frame. Returns the hosts whose interfaces get it.
     fn transmit(&mut self, from: u32, lan: Lan, to: MacAddr, kind: Kind) -> Vec<u32> {
         let millis = self.millis();
-        let receiver = self.all().find(|node| self.mac(*node, lan) == to);
+        let bridged = self.lan(lan).behind_wireless_bridge.filter(|_| to == WIRELESS_BRIDGE);
+        let receiver = bridged.or_else(|| self.all().find(|node| self.mac(*node, lan) == to));
         // A switch forgets a MAC address as soon as its port is down.
-        let reaches_all =
-            to != OUTSIDER && receiver.is_none_or(|node| self.node(node).is_off || self.node(node).is_unplugged[lan]);
+        let reaches_all = to != OUTSIDER
+            && to != PROXY
+            && receiver.is_none_or(|node| self.node(node).is_off || self.node(node).is_unplugged[lan]);
         self.traffic.0.push(Frame { millis, from, kind, reaches_all });
 
         let mut hosts = Vec::new();
@@ -234,6 +236,10 @@ impl Cluster {
     pub(super) fn probe(&mut self, pid: Pid, lan: Lan, probed: IpAddr, probe: Probe, kind: Kind) {
         let from = self.processes[pid].node;
         let node = self.all().find(|node| address(*node, lan) == in_ipv4(probed) || link_local(*node) == probed);
+        let source = self.source_of(probe.kind, from, lan, probed);
+        if source.is_none() && probe.to == MacAddr::BROADCAST && probed.is_ipv4() {
+            self.note_broadcast_without_source(from, lan, probed, node);
+        }
         if node.is_some() && self.bug == Bug::IgnoresKernels {
             return;
         }
@@ -241,7 +247,6 @@ impl Cluster {
             self.conflict_probes.push((self.millis(), from));
         }
         let reached = self.transmit(from, lan, probe.to, kind);
-        let source = self.source_of(probe.kind, from, lan, probed);
         if source.is_none() && self.lan(lan).drops_probes_without_source {
             return;
         }
@@ -290,6 +295,18 @@ impl Cluster {
         if self.lan(lan).has_proxy && self.passes(lan, GATEWAY, from) {
             answer(self, PROXY);
         }
+    }
+
+    /// dhcpcd gives up its address after two such probes. `node` is the node that has the address.
+    fn note_broadcast_without_source(&mut self, from: u32, lan: Lan, probed: IpAddr, node: Option<u32>) {
+        let has_address =
+            || self.interfaces(from).by_name.get(&interface_name(lan)).and_then(Interface::ipv4).is_some();
+        assert!(
+            node.is_none() || !has_address(),
+            "{} ms: n{from} has broadcast a probe without a source for {probed}, the address of a node",
+            self.millis()
+        );
+        self.harmful_probes += usize::from(self.used.contains(&probed));
     }
 
     fn source_of(&self, kind: ProbeKind, from: u32, lan: Lan, probed: IpAddr) -> Option<IpAddr> {
