@@ -60,6 +60,8 @@ site_needs=(
 lab_needs=(
     "${site_needs[@]}"
     conntrack=conntrack tcpdump=tcpdump arping=iputils-arping ping=iputils-ping ndisc6=ndisc6 ps=procps
+    # Unlike the package dhcpcd, this one has no service.
+    dhcpcd=dhcpcd-base
 )
 rest_needs=(bird=bird2 gobgpd=gobgpd bgpctl=openbgpd prometheus=prometheus promtool=prometheus)
 guest_needs=(cpio=cpio depmod=kmod xz=xz-utils)

@@ -1,5 +1,6 @@
 //! Tests of the whole crate with real sockets. Each test has its own network namespace.
 
+mod dhcpcd;
 mod fabric;
 mod flood;
 mod lans;
