@@ -245,11 +245,10 @@ impl RulesMachine {
     fn on_frames(&mut self, frames: Vec<Frame>, now: Timestamp) {
         let mut has_node_returned = false;
         for Frame { interface, sender } in frames {
-            let alive =
-                sender.filter(|frame| self.node_macs.hear(interface.clone(), *frame, now)).map(|frame| frame.address);
+            let alive = sender.filter(|frame| self.node_macs.hear(interface.clone(), *frame, now));
             has_node_returned |= self.dead_nodes.hear(&interface, alive, now);
-            if let Some(address) = alive {
-                has_node_returned |= self.ring_probes.hear(interface, address);
+            if let Some(frame) = alive {
+                has_node_returned |= self.ring_probes.hear(interface, frame.address);
             }
         }
 

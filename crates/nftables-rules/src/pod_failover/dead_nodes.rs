@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{EndpointsMap, InterfaceName, NodeName, Outage, Timestamp};
+use ironlb_model::{EndpointsMap, HostFrame, InterfaceName, NodeName, Outage, Timestamp};
 
 use super::candidates::{Candidate, candidates, pods_on};
 use super::ping_targets::PingTargets;
@@ -136,9 +136,9 @@ impl DeadNodes {
         address
     }
 
-    /// Records a frame of any host. `alive` is the address of its sender, if the frame shows that the sender is alive.
+    /// Records a frame of any host. `alive` is set if the frame shows that its sender is alive.
     /// Returns true if the rules must change.
-    pub fn hear(&mut self, interface: &InterfaceName, alive: Option<IpAddr>, now: Timestamp) -> bool {
+    pub fn hear(&mut self, interface: &InterfaceName, alive: Option<HostFrame>, now: Timestamp) -> bool {
         self.probed.hear(interface, alive, now)
     }
 

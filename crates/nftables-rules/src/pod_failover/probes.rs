@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Interface, InterfaceName, LostHellos, MacAddr, Node, NodeName, Outage, Timestamp};
+use ironlb_model::{
+    HostFrame, Interface, InterfaceName, LostHellos, MacAddr, Node, NodeName, Outage, Reported, Timestamp,
+};
 
 use super::candidates::{Candidate, pods_on};
 use super::suspect::{MISSED, QUIET_PERIOD, RARER, Silence, Suspect, turns};
@@ -38,6 +40,8 @@ pub(super) struct Target {
     address: IpAddr,
     /// The MAC address in its last hello on this interface, if it has sent one.
     mac: Option<MacAddr>,
+    /// Frames from these MAC addresses show only that another node has taken the InternalIP, as kube-vip does.
+    macs_of_others: BTreeSet<MacAddr>,
     /// Other hosts, whose answers show that this node is not cut off.
     witnesses: Vec<IpAddr>,
     /// The time from the loss to the first probe, and the time between two probes that are not urgent.
@@ -213,11 +217,12 @@ impl ProbedNodes {
     }
 
     /// Returns true if a dead node has returned.
-    pub(super) fn hear(&mut self, interface: &InterfaceName, alive: Option<IpAddr>, now: Timestamp) -> bool {
+    pub(super) fn hear(&mut self, interface: &InterfaceName, alive: Option<HostFrame>, now: Timestamp) -> bool {
         let mut has_returned = false;
         for (node, probed) in self.nodes.iter_mut().filter(|(_, one)| one.target.interface == *interface) {
             probed.host_heard_at = Some(now);
-            if alive == Some(probed.target.address) {
+            let Target { address, macs_of_others, .. } = &probed.target;
+            if alive.is_some_and(|frame| frame.address == *address && !macs_of_others.contains(&frame.mac)) {
                 has_returned |= probed.hear_answer(now);
                 self.answered.insert(node.clone());
             }
@@ -255,16 +260,34 @@ fn target(
     let mut gateways = inputs.report.gateways.iter().copied().chain(inputs.snapshot.layer2_gateways());
     let gateway = gateways.find(|gateway| is_on_link(&nic.prefixes, *gateway));
 
+    let mac = lost.get(&nic.name).and_then(|hellos| hellos.mac);
     Some(Target {
         last_hello: last_hello(lost),
         is_dead: lost.get(&nic.name).is_some_and(|hellos| hellos.is_dead),
         interface: nic.name.clone(),
         address,
-        mac: lost.get(&nic.name).and_then(|hellos| hellos.mac),
+        mac,
+        macs_of_others: macs_of_others(inputs, &node.name, address, mac),
         witnesses: gateway.into_iter().chain(next_node).collect(),
         delay: turns(earlier.count()),
         period: turns(others.len() + 1).max(ANSWER_WITHIN),
     })
+}
+
+/// See [`Target::macs_of_others`] and [`Target::mac`].
+fn macs_of_others(
+    inputs: &RuleInputs<'_>,
+    node: &NodeName,
+    address: IpAddr,
+    mac: Option<MacAddr>,
+) -> BTreeSet<MacAddr> {
+    let reports = &inputs.snapshot.speakers;
+    let living = inputs.heard.values().flatten().chain([&inputs.report.node]).filter_map(|other| reports.get(other));
+    // A node that was never heard may be behind another node that does proxy ARP.
+    let takers = living.filter(|report| mac.is_some() || report.has_address(address));
+    // Nodes can share a MAC address, such as the virtual one of VRRP.
+    let is_own = |one: &MacAddr| mac == Some(*one) || reports.get(node).is_some_and(|own| own.macs.contains(one));
+    takers.flat_map(|report| &report.macs).copied().filter(|one| !is_own(one)).collect()
 }
 
 fn internal_ip_on(nic: &Interface, node: &Node) -> Option<IpAddr> {

@@ -135,3 +135,55 @@ fn a_node_reports_that_it_forwards_only_if_the_kernel_lets_it() {
         assert_eq!(machine.status().forwards_awaited, forwards, "{name}");
     }
 }
+
+/// Node 2 has lost its hellos, and a host with the MAC address `OTHER` uses the InternalIP of that node.
+#[test]
+fn an_internal_ip_on_another_node_does_not_show_that_its_node_is_alive() {
+    const OTHER: MacAddr = MacAddr([4; 6]);
+    struct Row {
+        name: &'static str,
+        /// The nodes whose reports list `OTHER`.
+        listed_by: &'static [u32],
+        hellos: LostHellos,
+        /// True if the report of node 1 lists the InternalIP.
+        is_address_reported: bool,
+        outage: Option<Outage>,
+    }
+    let never_heard = LostHellos { last_hello: 0, mac: None, is_dead: false };
+    let taken = Row { name: "", listed_by: &[1], hellos: DEAD, is_address_reported: false, outage: Some(Long) };
+    let rows = [
+        Row { name: "a third node has taken it", ..taken },
+        Row { name: "this node has taken it", listed_by: &[0], ..taken },
+        Row { name: "the speaker had exited", hellos: LostHellos { is_dead: false, ..DEAD }, ..taken },
+        Row { name: "the node was never heard", hellos: never_heard, is_address_reported: true, ..taken },
+        Row { name: "a node may do proxy ARP for it", hellos: never_heard, outage: None, ..taken },
+        Row { name: "the node has a new MAC address", listed_by: &[], outage: None, ..taken },
+        Row { name: "both nodes have the MAC address", listed_by: &[1, 2], outage: None, ..taken },
+        Row {
+            name: "its hellos came from there",
+            hellos: LostHellos { mac: Some(OTHER), ..DEAD },
+            outage: None,
+            ..taken
+        },
+    ];
+
+    for Row { name, listed_by, hellos, is_address_reported, outage } in rows {
+        for kind in [FrameKind::Request, FrameKind::Reply] {
+            let mut failure = Failure::new(3);
+            failure.lose(2, "eth0", hellos);
+            for (node, report) in (0..).zip(failure.node.site.speakers.values_mut().map(Arc::make_mut)) {
+                report.macs.extend(listed_by.contains(&node).then_some(OTHER));
+                report.other_addresses.extend((node == 1 && is_address_reported).then_some(node_address(2)));
+            }
+
+            failure.ports();
+            for _ in 0..300 {
+                let sender = Some(HostFrame { address: node_address(2), mac: OTHER, kind });
+                failure.frames.push(Frame { interface: "eth0".into(), sender });
+                failure.tick();
+            }
+
+            assert_eq!(failure.after(0), outage, "{name}, {kind:?}");
+        }
+    }
+}
