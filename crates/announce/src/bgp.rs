@@ -61,6 +61,17 @@ pub struct BgpPlan {
     pub is_booting: bool,
 }
 
+impl BgpPlan {
+    /// The ConfigMap that the BgpConf names, if this speaker has no valid policy, and so would advertise nothing.
+    #[must_use]
+    pub fn missing_policy(snapshot: &Snapshot) -> Option<String> {
+        match policy_of(snapshot) {
+            Err(WithholdCause::PolicyUnreadable { config_map }) => Some(config_map),
+            _ => None,
+        }
+    }
+}
+
 /// The plan, and the reason for each vip in BGP that this node does not advertise.
 pub(crate) struct BgpDecision {
     pub(crate) plan: BgpPlan,

@@ -96,6 +96,9 @@ pub enum Input<'a> {
         /// True if that speaker has stopped in this moment. Otherwise the claims are from the state directory.
         is_handed_over: bool,
     },
+    /// True if the Speaker object of this node is valid, and shows advertised routes. Until this speaker has the lock,
+    /// pass it before each [`Input::Snapshot`].
+    ReportShowsRoutes(bool),
     /// Another speaker of this node asks for the lock.
     LockAsked,
     /// The answer to [`Output::CloseBgp`].
@@ -163,6 +166,8 @@ pub enum Event {
     Carrier(InterfaceName, Carrier),
     /// The speaker begins to use the kept snapshot (true), or ends that (false).
     KeptSnapshot(bool),
+    /// The speaker leaves the node to an older one, because this ConfigMap has no valid BGP policy.
+    WaitsForPolicy(String),
 }
 
 /// One decision, with all that must be written because of it.

@@ -61,6 +61,8 @@ pub struct Speaker {
     started: Timestamp,
     lifecycle: Lifecycle,
     is_ready: bool,
+    /// See [`Input::ReportShowsRoutes`].
+    report_shows_routes: bool,
     /// The end of the wait for the first rules.
     rules_deadline: Option<Timestamp>,
     /// Set while the speaker of a node without traffic exits. Other nodes still forward packets through its tables.
@@ -131,6 +133,7 @@ impl Speaker {
             started: now,
             lifecycle: Lifecycle::Starting,
             is_ready: false,
+            report_shows_routes: false,
             rules_deadline: None,
             ring_exit: None,
             sessions: None,
@@ -192,6 +195,7 @@ impl Speaker {
             Input::Host { interface, frame } => self.hear_host(interface, frame),
             Input::Claimed { interface, vip, source } => self.hear_claim(interface, vip, source),
             Input::Adopt { claims, is_handed_over } => self.adopt(claims, is_handed_over),
+            Input::ReportShowsRoutes(shows_routes) => self.report_shows_routes = shows_routes,
             Input::LockAsked => self.begin_hand_over(),
             Input::BgpClosed => self.on_sessions_closed(),
             Input::Terminate => self.terminate(),

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_host::clock;
+use ironlb_k8s::Stores;
 use ironlb_k8s::poll::hello_key;
+use ironlb_k8s::watch::kind::OwnStatus;
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_membership::{ClaimCause, Notice};
 use ironlb_model::{Carrier, HelloKey, InterfaceName, NodeName, Timestamp};
@@ -30,6 +32,8 @@ const LONGEST_READ: Duration = Duration::from_millis(20);
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) machine: Speaker,
+    pub(crate) node: NodeName,
+    pub(crate) stores: Arc<Stores>,
     pub(crate) hello_keys: watch::Receiver<hello_key::Reading>,
     pub(crate) layer2: Arc<Layer2>,
     pub(crate) observations: mpsc::Receiver<Observation>,
@@ -103,7 +107,7 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
                 is_terminated = true;
                 this.handle_input(Input::Terminate);
             }
-            Some(input) = context.from_worker.recv() => this.handle_input(input),
+            Some(input) = context.from_worker.recv() => this.handle_input_of_worker(input),
             Ok(()) = interfaces.changed() => {
                 this.handle_input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
             }
@@ -123,6 +127,15 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
 impl Loop {
     fn handle_input(&mut self, input: Input<'_>) {
         self.context.machine.handle_input(clock::now(), input);
+    }
+
+    fn handle_input_of_worker(&mut self, input: Input<'_>) {
+        // A snapshot has only the summaries, which do not show routes.
+        if matches!((&input, &self.lock), (Input::Snapshot(_), Lock::Taking(_))) {
+            let status = self.context.stores.speakers.own_status(&self.context.node);
+            self.handle_input(Input::ReportShowsRoutes(status.is_some_and(|status| shows_routes(&status))));
+        }
+        self.handle_input(input);
     }
 
     fn handle_due_timeout(&mut self) {
@@ -301,8 +314,19 @@ impl Loop {
                     info!("the API server is responding again; no longer using the saved snapshot");
                 }
             }
+            Event::WaitsForPolicy(config_map) => warn!(
+                config_map,
+                "the BGP policy is invalid or missing, so this speaker would withdraw all routes; not replacing the \
+                 older speaker on this node until you correct the policy (see kubectl describe bgpconf default)"
+            ),
         }
     }
+}
+
+/// See [`Input::ReportShowsRoutes`].
+fn shows_routes(status: &OwnStatus) -> bool {
+    let OwnStatus::Speaker(status) = status else { return false };
+    status.ready == Some(true) && status.bgp.as_ref().is_some_and(|bgp| bgp.advertised_count > Some(0))
 }
 
 fn log_notice(interface: &InterfaceName, notice: &Notice) {
@@ -342,6 +366,36 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
                 iface = %interface, ?silent,
                 "this speaker failed to send hellos on time; the node's CPU is overloaded, or its link was down"
             );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ironlb_api::{SpeakerBgp, SpeakerStatus};
+
+    use super::*;
+
+    #[test]
+    fn only_a_valid_report_with_advertised_addresses_shows_routes() {
+        struct Row {
+            name: &'static str,
+            ready: bool,
+            advertised_count: Option<i64>,
+            shows_routes: bool,
+        }
+        let rows = [
+            Row { name: "a route", ready: true, advertised_count: Some(1), shows_routes: true },
+            Row { name: "no route", ready: true, advertised_count: Some(0), shows_routes: false },
+            Row { name: "no count", ready: true, advertised_count: None, shows_routes: false },
+            Row { name: "expired", ready: false, advertised_count: Some(1), shows_routes: false },
+        ];
+
+        for Row { name, ready, advertised_count, shows_routes: expected } in rows {
+            let bgp = Some(SpeakerBgp { advertised_count, ..SpeakerBgp::default() });
+            let status = SpeakerStatus { ready: Some(ready), bgp, ..SpeakerStatus::default() };
+
+            assert_eq!(shows_routes(&OwnStatus::Speaker(status.into())), expected, "{name}");
         }
     }
 }

@@ -130,10 +130,10 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
             commit,
         }),
         lease,
-        node,
+        node: node.clone(),
         incarnation,
         settings: cluster.settings(),
-        stores,
+        stores: Arc::clone(&stores),
         kept: state.as_ref().and_then(|state| KeptSnapshot::load(state, commit)),
         state_error,
         hello_keys: hello_keys.clone(),
@@ -151,6 +151,8 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let boot = (!restarted).then(|| Boot::new(boot_delay));
     let context = machine_loop::Context {
         machine: Speaker::new(config, exclude_label.into(), announce_refresh, boot, clock::now()),
+        node,
+        stores,
         hello_keys,
         layer2,
         observations,

@@ -8,7 +8,7 @@ use ironlb_model::{Node, Timestamp};
 
 use super::Speaker;
 use crate::planned_moves::PlannedMoves;
-use crate::{HandOver, LocalFacts, Output};
+use crate::{Event, HandOver, LocalFacts, Output};
 
 /// The longest wait for the end of the BGP sessions. They need at most 3 s, and BFD 1 s more.
 const CLOSE_WITHIN: Duration = Duration::from_millis(4500);
@@ -43,13 +43,16 @@ const RINGS_CHANGE_WITHIN: Duration = Duration::from_secs(2);
 
 /// ```text
 /// Starting -> Asking -> Announcing -> Leaving -> Ended
-///                        ^      v
-///                   Standby <- HandingOver
+///    v          ^        ^      v
+/// WaitingForPolicy  Standby <- HandingOver
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifecycle {
     /// There is no snapshot yet. The speaker takes the lock only if it is free.
     Starting,
+    /// It has no valid BGP policy, and would withdraw the routes of the speaker that has the lock. It still takes the
+    /// lock if it is free.
+    WaitingForPolicy,
     /// It has asked another speaker for the lock. At the deadline it announces without the lock.
     Asking(Option<Timestamp>),
     Announcing {
@@ -125,7 +128,7 @@ impl Sessions {
 
 impl Speaker {
     pub(super) fn adopt(&mut self, claims: &HandOver, is_handed_over: bool) {
-        if matches!(self.lifecycle, Lifecycle::Starting | Lifecycle::Asking(_) | Lifecycle::Standby(_)) {
+        if !self.lifecycle.announces() && self.lifecycle != Lifecycle::Ended {
             self.lifecycle = Lifecycle::Announcing { since: self.now };
             // After a hand-over, the rules of the old speaker stay until this one is ready.
             self.rules_deadline = (!is_handed_over).then(|| self.now + RULES_WITHIN);
@@ -159,7 +162,9 @@ impl Speaker {
 
     pub(super) fn terminate(&mut self) {
         match &mut self.lifecycle {
-            Lifecycle::Starting | Lifecycle::Asking(_) | Lifecycle::Standby(_) => self.exit(),
+            Lifecycle::Starting | Lifecycle::WaitingForPolicy | Lifecycle::Asking(_) | Lifecycle::Standby(_) => {
+                self.exit()
+            }
             Lifecycle::HandingOver { is_terminated, .. } => *is_terminated = true,
             Lifecycle::Announcing { .. } => self.begin_leaving(),
             Lifecycle::Leaving { .. } | Lifecycle::Ended => {}
@@ -217,7 +222,7 @@ impl Speaker {
     /// When [`Speaker::advance_lifecycle`] has something to do.
     pub(super) fn life_deadline(&self) -> Option<Timestamp> {
         match self.lifecycle {
-            Lifecycle::Starting | Lifecycle::Ended => None,
+            Lifecycle::Starting | Lifecycle::WaitingForPolicy | Lifecycle::Ended => None,
             // Each LAN ends by itself.
             Lifecycle::Leaving { bgp: Closing::Done, .. } => self.keeps_tables_until(),
             Lifecycle::Asking(deadline) | Lifecycle::Standby(deadline) => deadline,
@@ -235,10 +240,7 @@ impl Speaker {
         let is_complete = !self.facts.rules_pending && self.sessions.is_some_and(|sessions| sessions.are_all_up);
 
         match self.lifecycle {
-            Lifecycle::Starting if self.snapshot.is_some() => {
-                self.lifecycle = Lifecycle::Asking(Some(self.now + TAKE_WITHIN));
-                self.outputs.push_back(Output::TakeLock { asks: true });
-            }
+            Lifecycle::Starting | Lifecycle::WaitingForPolicy => self.ask_for_lock_when_able(),
             Lifecycle::Asking(_) if is_due => {
                 self.lifecycle = Lifecycle::Asking(None);
                 self.outputs.push_back(Output::SkipLock);
@@ -251,6 +253,21 @@ impl Speaker {
             }
             Lifecycle::Leaving { is_drained, bgp } => self.continue_leaving(is_drained, bgp),
             _ => {}
+        }
+    }
+
+    fn ask_for_lock_when_able(&mut self) {
+        let Some(snapshot) = &self.snapshot else { return };
+        match BgpPlan::missing_policy(snapshot).filter(|_| self.report_shows_routes) {
+            Some(config_map) if self.lifecycle == Lifecycle::Starting => {
+                self.lifecycle = Lifecycle::WaitingForPolicy;
+                self.outputs.push_back(Output::Event(Event::WaitsForPolicy(config_map)));
+            }
+            Some(_) => {}
+            None => {
+                self.lifecycle = Lifecycle::Asking(Some(self.now + TAKE_WITHIN));
+                self.outputs.push_back(Output::TakeLock { asks: true });
+            }
         }
     }
 

@@ -12,6 +12,7 @@ mod conflicts;
 mod connections;
 mod data_path;
 mod hostile;
+mod invalid_policy;
 mod keys;
 mod large_lan;
 mod layouts;
