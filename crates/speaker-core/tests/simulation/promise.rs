@@ -14,9 +14,9 @@ use crate::site;
 const AT_ONCE: u64 = 6_000;
 /// A single witness that is not heard waits for 11 s.
 const UNHEARD: u64 = 12_000;
-/// Such a witness still counts the failed node as a candidate. So it may be only the last resort for a shared vip, and
-/// waits 2 s more.
-const UNHEARD_AND_SHARED: u64 = UNHEARD + 2_000;
+/// Such a witness still counts the failed node as a candidate. So it may be only the last resort, if the vip is shared
+/// or the witness is drained, and waits 2 s more.
+const UNHEARD_AND_LAST_RESORT: u64 = UNHEARD + 2_000;
 /// The only speaker of a LAN notices that it cannot receive. It waits for up to 10 s, and then sends a series of probes.
 const DEAF_AND_ALONE: u64 = 15_000;
 /// A speaker notices that it cannot receive, although it gets very little CPU time.
@@ -186,6 +186,12 @@ fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
     cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
 }
 
+/// True if the saved snapshot of the node has another Service for the vip than its kube-proxy has.
+fn has_outdated_snapshot(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
+    let state = cluster.node(node);
+    state.kept_snapshot.as_ref().is_some_and(|kept| service(kept, vip) != service(&state.view, vip))
+}
+
 /// True if the last report of the node shows an interface without a carrier.
 fn reports_lost_carrier(cluster: &Cluster, node: u32) -> bool {
     cluster.node(node).report.iter().flat_map(|report| &report.interfaces).any(|interface| !interface.up)
@@ -258,7 +264,8 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
         let has_old_objects = cluster.all().any(is_behind);
-        let unheard = if later_service(cluster, vip).is_some() { UNHEARD_AND_SHARED } else { UNHEARD };
+        let needs_last_resort = later_service(cluster, vip).is_some() || !is_servable(cluster, vip, |_| lan, false);
+        let unheard = if needs_last_resort { UNHEARD_AND_LAST_RESORT } else { UNHEARD };
         let had_mute_node = past.since_mute_node[lan].is_some_and(|since| since < unheard);
         let limit = if has_old_objects {
             CUT_OFF
@@ -339,7 +346,7 @@ fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
         // No route is left to a node without kube-proxy's table, which could not serve either.
         true if able.iter().all(|other| cluster.node(*other).lacks_proxy_table) => None,
         true if sees_lost_carrier(cluster, node, vip) && backends(cluster, node, vip).iter().any(|to| *to != node) => {
-            Some(CUT_OFF)
+            (!has_outdated_snapshot(cluster, node, vip)).then_some(CUT_OFF)
         }
         true => (cluster.reaches_api_server(node) && !cluster.network.has_cut(node)).then_some(EXPIRED),
     };

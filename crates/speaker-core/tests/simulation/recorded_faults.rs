@@ -552,3 +552,48 @@ fn a_cordoned_node_leaves_an_owner_without_the_api_server_to_a_healthy_node() {
 
     assert_promise_holds(|seed| with_two_lans(3, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
 }
+
+/// n1 returns from a pause when n0 is stuck, so it waits as a witness that is not heard. It is then only the last resort.
+///
+/// A limit of `docs/design/combined-failures.md`: the two waits add up.
+#[test]
+fn a_drained_node_that_was_paused_replaces_a_stuck_speaker() {
+    let services = [Allocate(ip("192.168.9.0"), TrafficPolicy::Cluster, vec![0, 1])];
+    let steps = [
+        Settle(10_000),
+        Inject(Fault::Stop(1, true)),
+        Settle(5000),
+        Inject(Fault::Drain(1, true)),
+        Inject(Fault::Stall(0, true)),
+        Wait(500),
+        Inject(Fault::Stop(1, false)),
+        Settle(20_000),
+    ];
+
+    assert_promise_holds(|seed| with_two_lans(2, seed, &[eip("front", "192.168.9.0/30")], &services), &steps);
+}
+
+/// The vip goes to another Service while n0 has no speaker. The next speaker starts without its cluster link, and its
+/// saved snapshot still shows a `Local` Service with a pod on n0.
+///
+/// A limit of `docs/design/combined-failures.md`: that route is not lowered until the link is back.
+#[test]
+fn a_route_from_an_old_saved_snapshot_serves_again_when_the_cluster_link_is_back() {
+    let vip = ip("192.168.9.0");
+    let eips = [Eip { bgp_enabled: Some(true), ..eip("front", "192.168.9.0/30") }];
+    let services = [Allocate(vip, TrafficPolicy::Local, vec![0, 1])];
+    let steps = [
+        Settle(20_000),
+        Inject(Terminate(0)),
+        Settle(5000),
+        Inject(Allocate(vip, TrafficPolicy::Cluster, vec![1])),
+        Settle(5000),
+        Inject(Cable(0, CLUSTER, false)),
+        Inject(Start(0)),
+        Settle(70_000),
+        Inject(Cable(0, CLUSTER, true)),
+        Settle(10_000),
+    ];
+
+    assert_promise_holds(|seed| with_two_lans(2, seed, &eips, &services), &steps);
+}
