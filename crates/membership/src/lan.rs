@@ -332,6 +332,13 @@ impl Lan {
         self.own_link.quality(&self.members)
     }
 
+    /// The vips that should leave this node because a flood to another of its vips fills the link. The hellos call
+    /// that link only doubtful, so that the flooded vip stays.
+    pub fn crowded_out(&self) -> impl Iterator<Item = IpAddr> {
+        let flooded = self.own_link.flooded_vips(&self.members);
+        flooded.into_iter().flat_map(|flooded| self.owners.own().filter(|vip| !flooded.contains(vip)))
+    }
+
     /// True if the link of this node keeps losing frames, even if the node does not hand over for that reason.
     #[must_use]
     pub fn is_link_lossy(&self) -> bool {
@@ -505,10 +512,14 @@ impl Lan {
         }
 
         if !other_claims::are_incomplete(&self.members) && !self.requests.delays_claims(self.members.awake()) {
-            let before = self.owners.generation();
+            let (before, earlier_outputs) = (self.owners.generation(), self.outputs.len());
             self.claimer.claim(self.now, &self.members, &mut self.owners, &mut self.prober, &mut self.outputs);
             if self.owners.generation() != before && self.members.has_bad_link() {
-                self.own_link.note_inherited_vips(self.members.awake());
+                let gained = self.outputs.range(earlier_outputs..).filter_map(|output| match output {
+                    Output::Notice(Notice::Gained { vip, .. }) => Some(*vip),
+                    _ => None,
+                });
+                self.own_link.note_inherited_vips(gained, self.members.awake());
             }
         }
     }

@@ -47,9 +47,13 @@ const DOUBTFUL_FOR: Duration = Duration::from_mins(2);
 /// vips.
 const FLOOD_WINDOW: Duration = Duration::from_secs(15);
 
-/// The node keeps its vips for this long then. Chosen: a real flood causes only a few moves, and a link that is really
+/// The node keeps these vips for this long then. Chosen: a real flood causes only a few moves, and a link that is really
 /// bad loses its vips within the promise of `docs/high-availability.md`.
 const FLOOD_SUSPECTED_FOR: Duration = Duration::from_mins(3);
+
+/// After a second such event within this time, the node keeps these vips for this long, unless its link becomes good.
+/// Chosen: each move of a flood disturbs the vips of the next owner, and failing links seldom look like it twice.
+const FLOOD_CONFIRMED_FOR: Duration = Duration::from_hours(1);
 
 /// A new speaker has tested its link after this time. Chosen: 50 probes, of which a gateway that limits ARP answers one.
 const NEW_SPEAKER_WAIT: Duration = Duration::from_secs(20);
@@ -77,6 +81,15 @@ impl Host {
     }
 }
 
+/// Losses that began just after this node took the vips of a bad link.
+#[derive(Debug, Clone)]
+struct Flood {
+    /// The node keeps these vips, because the next owner may have the same losses.
+    vips: BTreeSet<IpAddr>,
+    since: AwakeTime,
+    is_confirmed: bool,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OwnLink {
     /// The last node with late hellos, and when. Then the time for the last other node.
@@ -94,9 +107,12 @@ pub(crate) struct OwnLink {
     lossy_until: Option<AwakeTime>,
     hands_over_until: Option<AwakeTime>,
     doubtful_until: Option<AwakeTime>,
-    inherited_at: Option<AwakeTime>,
-    /// Until then a lossy link counts as only doubtful, because the next owner may have the same losses.
+    /// Until then a lossy link counts as only doubtful, because the link of a new speaker may cause the losses.
     keeps_vips_until: Option<AwakeTime>,
+    /// When this node took its last vips from a bad link.
+    inherited: BTreeMap<IpAddr, AwakeTime>,
+    flood: Option<Flood>,
+    last_flood_at: Option<AwakeTime>,
 }
 
 impl OwnLink {
@@ -123,7 +139,7 @@ impl OwnLink {
     /// The only other speaker is new, and calls its link good until it has tested it. If a gateway limits ARP, that link
     /// may have caused the misses of this node.
     pub(crate) fn note_new_speaker(&mut self, now: AwakeTime) {
-        self.keeps_vips_until = self.keeps_vips_until.max(Some(now + NEW_SPEAKER_WAIT));
+        self.keeps_vips_until = Some(now + NEW_SPEAKER_WAIT);
     }
 
     fn test_until(&mut self, end: AwakeTime) {
@@ -131,8 +147,9 @@ impl OwnLink {
     }
 
     /// This node has claimed vips while another node has a bad link.
-    pub(crate) fn note_inherited_vips(&mut self, now: AwakeTime) {
-        self.inherited_at = Some(now);
+    pub(crate) fn note_inherited_vips(&mut self, vips: impl Iterator<Item = IpAddr>, now: AwakeTime) {
+        self.inherited.retain(|_, at| now < *at + FLOOD_WINDOW);
+        self.inherited.extend(vips.map(|vip| (vip, now)));
     }
 
     /// A host has sent ARP or NDP. Only a reply counts, because a request also arrives if the probe was lost.
@@ -148,12 +165,16 @@ impl OwnLink {
     /// Counts the last probe, and sends the next one. Returns true if the verdict has changed.
     pub(crate) fn run(&mut self, members: &Members, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
         let now = prober.now();
-        let before = (self.quality(members), self.is_lossy());
+        let before = (self.quality(members), self.is_lossy(), self.hands_over(members));
         for verdict in
             [&mut self.lossy_until, &mut self.hands_over_until, &mut self.doubtful_until, &mut self.keeps_vips_until]
         {
             verdict.take_if(|until| *until <= now);
         }
+        self.flood.take_if(|flood| {
+            let goes_on = flood.is_confirmed && self.doubtful_until.is_some();
+            now >= flood.since + if goes_on { FLOOD_CONFIRMED_FOR } else { FLOOD_SUSPECTED_FOR }
+        });
 
         // A single witness must know whether a loss was its own.
         if !gateways.is_empty() && members.is_single_witness_in_doubt() {
@@ -167,7 +188,7 @@ impl OwnLink {
                 self.answers = 0;
             }
         }
-        before != (self.quality(members), self.is_lossy())
+        before != (self.quality(members), self.is_lossy(), self.hands_over(members))
     }
 
     fn count_missing_answer(&mut self, members: &Members, gateways: &BTreeSet<IpAddr>, now: AwakeTime) {
@@ -241,9 +262,8 @@ impl OwnLink {
 
         let fewest = hosts.iter().map(|host| host.missed.count_ones()).min().unwrap_or_default();
         if fewest > 0 {
-            // Losses that begin just after this node took vips may come from a flood to one of them.
-            if self.doubtful_until.is_none() && self.inherited_at.is_some_and(|at| now < at + FLOOD_WINDOW) {
-                self.keeps_vips_until = Some(now + FLOOD_SUSPECTED_FOR);
+            if self.doubtful_until.is_none() {
+                self.suspect_flood(now);
             }
             self.doubtful_until = Some(now + DOUBTFUL_FOR);
         }
@@ -254,8 +274,28 @@ impl OwnLink {
         }
     }
 
+    /// Losses that begin just after this node took vips may come from a flood to one of them.
+    fn suspect_flood(&mut self, now: AwakeTime) {
+        let inherited = std::mem::take(&mut self.inherited).into_iter();
+        let vips: BTreeSet<IpAddr> = inherited.filter(|(_, at)| now < *at + FLOOD_WINDOW).map(|(vip, _)| vip).collect();
+        if !vips.is_empty() {
+            let is_confirmed = self.last_flood_at.replace(now).is_some_and(|at| now < at + FLOOD_CONFIRMED_FOR);
+            self.flood = Some(Flood { vips, since: now, is_confirmed });
+        }
+    }
+
+    /// True if the vips should leave this link, except those of a flood.
+    fn hands_over(&self, members: &Members) -> bool {
+        self.hands_over_until.is_some() && self.keeps_vips_until.is_none() && !members.are_most_links_bad()
+    }
+
+    /// The only vips that this node keeps although its link is lossy. `None` if [`OwnLink::quality`] applies to all vips.
+    pub(crate) fn flooded_vips(&self, members: &Members) -> Option<&BTreeSet<IpAddr>> {
+        self.flood.as_ref().filter(|_| self.hands_over(members)).map(|flood| &flood.vips)
+    }
+
     pub(crate) fn quality(&self, members: &Members) -> LinkQuality {
-        if self.hands_over_until.is_some() && self.keeps_vips_until.is_none() && !members.are_most_links_bad() {
+        if self.hands_over(members) && self.flood.is_none() {
             LinkQuality::Lossy
         } else if self.doubtful_until.is_some() {
             LinkQuality::Doubtful
@@ -370,10 +410,12 @@ mod tests {
         let members = ten_other_nodes(1);
         let mut link = OwnLink::default();
 
-        link.note_inherited_vips(AwakeTime::ZERO);
+        let vip = IpAddr::from([192, 0, 2, 100]);
+        link.note_inherited_vips([vip].into_iter(), AwakeTime::ZERO);
         run_test(&mut link, &members, |probe| probe.is_multiple_of(3));
 
         assert!(link.is_lossy());
+        assert_eq!(link.flooded_vips(&members), Some(&[vip].into()));
         assert_eq!(link.quality(&members), LinkQuality::Doubtful);
     }
 }

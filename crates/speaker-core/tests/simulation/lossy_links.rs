@@ -8,6 +8,7 @@ use ironlb_speaker_core::MissingHellos;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::network::GATEWAY;
+use crate::pod_failover::time_until;
 use crate::traffic::{ARP_LIMIT, Kind};
 use crate::{
     FAILOVER, FIRST_HELLO, Verdict, WIRE, fail, judge, measure, nothing_moved, only_its_vips_moved, owner, site,
@@ -110,15 +111,25 @@ pub(crate) fn all_links_lossy(seed: u64, bug: Bug) -> Verdict {
 /// A flood fills the link of whichever node has the vip. It pushes out one owner, and no more for three minutes.
 pub(crate) fn flood_follows_a_vip(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = with_three_or_more(seed, bug);
-    let vip = cluster.vips[0];
-    for _ in 0..600 {
-        let flooded: Vec<u32> = cluster.answering(CLUSTER, vip).collect();
+    let moves = flood(&mut cluster, 150);
+    if moves <= 1 { Ok(()) } else { fail(&cluster, &format!("the vip has moved {moves} times")) }
+}
+
+/// Fills the link of each node that answers for the first vip. Returns how often that vip has moved.
+fn flood(cluster: &mut Cluster, seconds: u64) -> usize {
+    let mut owners = Vec::new();
+    for _ in 0..seconds * 4 {
+        let flooded: Vec<u32> = cluster.answering(CLUSTER, cluster.vips[0]).collect();
         for node in cluster.all() {
             cluster.network.set_loss(node, 0, if flooded.contains(&node) { 400 } else { 0 });
         }
+        if let [owner] = flooded[..] {
+            owners.push(owner);
+        }
         cluster.run(250);
     }
-    if cluster.offered.len() <= 1 { Ok(()) } else { fail(&cluster, &format!("{:?} have handed over", cluster.offered)) }
+    owners.dedup();
+    owners.len().saturating_sub(1)
 }
 
 /// The owner of two nodes has short gaps. Then it dies, or its link flaps.
@@ -162,15 +173,58 @@ pub(crate) fn frame_before_a_death(seed: u64, bug: Bug) -> Verdict {
 fn two_owners(seed: u64, ignored: u64) -> Cluster {
     let mut cluster = started_with(2, 6, seed, Bug::None);
     cluster.network.set_loss(GATEWAY, ignored, 0);
+    give_each_node_its_vip(&mut cluster);
+    cluster
+}
+
+/// Node `n` gets the `n`th vip.
+fn give_each_node_its_vip(cluster: &mut Cluster) {
+    let nodes = cluster.all();
     cluster.edit(1, |objects| {
-        (0..2).for_each(|n| site::edit_node(objects, n, |node| node.takes = [site::vip(n)].into()));
+        nodes.clone().for_each(|n| site::edit_node(objects, n, |node| node.takes = [site::vip(n)].into()));
     });
     cluster.run(4000);
-    cluster.edit(1, |objects| (0..2).for_each(|n| site::edit_node(objects, n, |node| node.takes.clear())));
+    cluster.edit(1, |objects| nodes.for_each(|n| site::edit_node(objects, n, |node| node.takes.clear())));
     cluster.run(1000);
-    assert!(owns_any(&cluster, 0) && owns_any(&cluster, 1));
-    measure(&mut cluster);
+    assert!(cluster.all().all(|node| owns_any(cluster, node)));
+    measure(cluster);
+}
+
+/// Each node has one vip.
+fn before_a_flood(nodes: u32, seed: u64) -> Cluster {
+    let mut cluster = started_with(nodes, nodes, seed, Bug::None);
+    cluster.watch_every = Duration::MAX;
+    give_each_node_its_vip(&mut cluster);
     cluster
+}
+
+#[test]
+fn a_flooded_vip_stays_for_an_hour_on_the_first_node_that_inherits_it_twice() {
+    for nodes in [2, 3] {
+        let mut cluster = before_a_flood(nodes, 1);
+
+        let early_moves = flood(&mut cluster, 15 * 60);
+        let late_moves = flood(&mut cluster, 45 * 60);
+        let moves_after_an_hour = flood(&mut cluster, 15 * 60);
+
+        assert!(early_moves <= nodes as usize + 1, "{nodes} nodes: {early_moves} moves");
+        assert_eq!(late_moves, 0, "{nodes} nodes");
+        assert!(moves_after_an_hour > 0, "{nodes} nodes");
+    }
+}
+
+#[test]
+fn a_vip_leaves_a_link_that_fails_some_minutes_after_a_long_flood_has_ended() {
+    let mut cluster = before_a_flood(2, 1);
+    flood(&mut cluster, 12 * 60);
+    let node = cluster.answering(CLUSTER, site::vip(0)).next().unwrap();
+    cluster.fault(Fault::Loss(node, CLUSTER, 0));
+    cluster.run(180_000);
+
+    cluster.fault(Fault::Loss(node, CLUSTER, 300));
+    cluster.run(30_000);
+
+    assert!(!owns_any(&cluster, node));
 }
 
 #[test]
@@ -183,6 +237,20 @@ fn vips_leave_the_lossy_one_of_two_nodes() {
 
         assert!(!owns_any(&cluster, 0), "seed {seed}");
         assert_eq!(self_blamed(&cluster), [0].into(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_node_that_suspects_a_flood_offers_no_vip_while_no_link_is_good() {
+    for seed in 0..4 {
+        let mut cluster = before_a_flood(2, seed);
+        cluster.fault(Fault::Loss(0, CLUSTER, 300));
+        time_until(&mut cluster, 30_000, |cluster| !owns_any(cluster, 0)).unwrap();
+
+        cluster.fault(Fault::Loss(1, CLUSTER, 300));
+        cluster.run(120_000);
+
+        assert_eq!(cluster.offered, [0].into(), "seed {seed}");
     }
 }
 
