@@ -93,6 +93,8 @@ pub(crate) struct Cordon {
 pub(crate) struct Links {
     pub(crate) good: NodeSet,
     pub(crate) not_lossy: NodeSet,
+    /// See [`LocalView::crowded_out`].
+    pub(crate) crowded_out: BTreeSet<IpAddr>,
 }
 
 /// The nodes that can own vips: their speakers are alive, they have a Node object, and `--exclude-label=strict` does
@@ -182,7 +184,7 @@ impl<'a> Candidates<'a> {
             healthy: NodeSet::of(&nodes, Candidate::is_healthy),
             cordons: cordons(&nodes, view),
             blocked: blocked_nodes(snapshot, view, &index),
-            links: view.bad_links.iter().map(|(interface, bad)| (interface, links(&nodes, bad))).collect(),
+            links: view.bad_links.iter().map(|(interface, bad)| (interface, links(&nodes, bad, view))).collect(),
             faults: Faults::new(names, view, memory, now),
             index,
             nodes,
@@ -298,10 +300,11 @@ fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Rc<[NodeSet]> {
     tiers.into_values().collect()
 }
 
-fn links(nodes: &[Candidate<'_>], bad: &BTreeMap<NodeName, LinkQuality>) -> Links {
+fn links(nodes: &[Candidate<'_>], bad: &BTreeMap<NodeName, LinkQuality>, view: &LocalView) -> Links {
     Links {
         good: NodeSet::of(nodes, |one| !bad.contains_key(one.name)),
         not_lossy: NodeSet::of(nodes, |one| bad.get(one.name) != Some(&LinkQuality::Lossy)),
+        crowded_out: view.crowded_out.clone(),
     }
 }
 

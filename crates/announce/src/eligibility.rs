@@ -379,11 +379,11 @@ impl<'a> Judge<'a> {
 
 /// The nodes with a good link, and those that are not lossy. An owner gives way only if it is lossy, and only to
 /// a good link. So nothing moves if all nodes lose frames, although they find that at different times.
-fn link_preferences(links: &Links, owner: Option<usize>) -> (NodeSet, NodeSet) {
+fn link_preferences(links: &Links, vip: IpAddr, owner: Option<usize>) -> (NodeSet, NodeSet) {
     let (mut best, mut better) = (links.good.clone(), links.not_lossy.clone());
     if let Some(owner) = owner {
         better.insert(owner);
-        if links.not_lossy.contains(owner) {
+        if links.not_lossy.contains(owner) && !links.crowded_out.contains(&vip) {
             best.insert(owner);
         }
     }
@@ -482,7 +482,7 @@ impl<'a> EipRules<'a> {
         }
         preferred.extend(self.with_data_path(candidates, vip.address, owner).cloned());
         let (good, not_lossy) =
-            self.links_for(candidates, vip.address).map(|links| link_preferences(links, owner)).unzip();
+            self.links_for(candidates, vip.address).map(|links| link_preferences(links, vip.address, owner)).unzip();
         preferred.extend(not_lossy);
         preferred.push(candidates.not_drained.clone());
         preferred.extend(good);
@@ -532,7 +532,7 @@ impl<'a> EipRules<'a> {
             rules.push((Rule::DataPath, Cow::Borrowed(nodes)));
         }
         // A node that is not heard counts as lossy. It would never take an offer, so it ranks below a drained node.
-        let links = self.links_for(candidates, vip.address).map(|links| link_preferences(links, owner));
+        let links = self.links_for(candidates, vip.address).map(|links| link_preferences(links, vip.address, owner));
         let (good, not_lossy) = links.unzip();
         rules.extend(not_lossy.map(|nodes| (Rule::Link, Cow::Owned(nodes))));
         rules.push((Rule::Drain, Cow::Borrowed(&candidates.not_drained)));

@@ -61,6 +61,8 @@ pub struct LocalView {
     pub faults: BTreeMap<NodeName, Health>,
     /// For each LAN of this node: the nodes whose links there are not good. This node may be one of them.
     pub bad_links: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>>,
+    /// The vips of this node for which its link counts as lossy, because a flood to another vip fills it.
+    pub crowded_out: BTreeSet<IpAddr>,
     /// Since when the objects of this speaker have been current. `None` if they are not.
     pub current_since: Option<Timestamp>,
     /// For each LAN of this node: the addresses that nodes have there, by their hellos. They show that two subnets are
@@ -113,6 +115,7 @@ impl LocalView {
             candidates: BTreeSet::new(),
             faults: BTreeMap::new(),
             bad_links: BTreeMap::new(),
+            crowded_out: BTreeSet::new(),
             current_since: None,
             lans: BTreeMap::new(),
             owners: BTreeMap::new(),

@@ -39,6 +39,7 @@ impl Speaker {
             default_next_hops: self.facts.default_next_hops.clone(),
             faults: self.unhealthy_nodes(),
             bad_links: self.bad_links(&candidates),
+            crowded_out: self.lans.values().flat_map(Lan::crowded_out).collect(),
             candidates,
             current_since: self.current_since,
             lans: self.lans.iter().map(|(name, lan)| (name.clone(), lan.addresses().collect())).collect(),

@@ -241,6 +241,31 @@ fn vips_leave_the_lossy_one_of_two_nodes() {
 }
 
 #[test]
+fn a_node_that_inherits_a_flooded_vip_hands_its_other_vips_to_a_good_link() {
+    for (seed, nodes) in (0..8).zip([2, 2, 3, 5].repeat(2)) {
+        let mut cluster = before_a_flood(nodes, seed);
+        // As a single witness, a flooded node can take the vips of the other one. They are inherited together then.
+        let mut inherited = BTreeSet::new();
+        for _ in 0..40 {
+            inherited
+                .extend(cluster.vips.iter().copied().filter(|vip| cluster.answering(CLUSTER, *vip).any(|n| n == 0)));
+            flood(&mut cluster, 1);
+            if !owns_any(&cluster, 0) {
+                break;
+            }
+        }
+
+        let further_moves = flood(&mut cluster, 90);
+
+        let owners = cluster.owners();
+        let mut on_flooded_link = owners.keys().filter(|vip| owners[*vip] == owners[&site::vip(0)]);
+        assert_eq!(further_moves, 0, "seed {seed}");
+        assert!(on_flooded_link.all(|vip| inherited.contains(vip)), "seed {seed}: {owners:?}");
+        assert!(owners.values().all(|nodes| nodes.len() == 1), "seed {seed}: {owners:?}");
+    }
+}
+
+#[test]
 fn a_node_that_suspects_a_flood_offers_no_vip_while_no_link_is_good() {
     for seed in 0..4 {
         let mut cluster = before_a_flood(2, seed);
