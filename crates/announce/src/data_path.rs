@@ -22,11 +22,14 @@ fn broken_paths(snapshot: &Snapshot, view: &LocalView) -> BTreeSet<(NodeName, Ip
     all.flat_map(|(node, families)| families.map(|family| (node.clone(), *family))).collect()
 }
 
-/// The nodes whose data path for a family has broken, or has begun to work again, in the last 20 s.
+/// The nodes whose data path for a family has broken, or has begun to work again, in the last 20 s. A node that joins
+/// counts too, because its first report comes before its first check.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct DataPathChanges {
     /// `None` before the first decision. That one sees no change, so a new speaker decides as the last one did.
     broken: Option<BTreeSet<(NodeName, IpFamily)>>,
+    /// The nodes with a report, also an expired one.
+    reported: BTreeSet<NodeName>,
     settles_at: BTreeMap<(NodeName, IpFamily), Timestamp>,
 }
 
@@ -37,6 +40,10 @@ impl DataPathChanges {
         for changed in self.broken.iter().flat_map(|before| before.symmetric_difference(&broken)) {
             self.settles_at.insert(changed.clone(), now + SETTLES_AFTER);
         }
+        for joined in snapshot.speakers.keys().filter(|node| self.broken.is_some() && !self.reported.contains(*node)) {
+            self.settles_at.extend(IpFamily::ALL.map(|family| ((joined.clone(), family), now + SETTLES_AFTER)));
+        }
+        self.reported = snapshot.speakers.keys().cloned().collect();
         self.broken = Some(broken);
     }
 
@@ -57,7 +64,9 @@ impl DataPathChanges {
             let works = |node: &NodeName| !broken.contains(&(node.clone(), family));
             let has_settled = |node: &NodeName| !self.settles_at.contains_key(&(node.clone(), family));
             let working = NodeSet::of(nodes, |node| works(node));
-            let long_working = NodeSet::of(nodes, |node| works(node) && has_settled(node));
+            // Hellos make a node a candidate before it has a report.
+            let is_known = |node: &NodeName| *node == view.node || snapshot.speakers.contains_key(node);
+            let long_working = NodeSet::of(nodes, |node| works(node) && has_settled(node) && is_known(node));
             let not_long_broken = NodeSet::of(nodes, |node| works(node) || !has_settled(node));
             by_family.insert(family, DataPaths { working, long_working, not_long_broken });
         }

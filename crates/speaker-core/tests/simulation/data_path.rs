@@ -6,7 +6,7 @@ use ironlb_model::TrafficPolicy;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::connections::{owner, started, started_with_bgp};
-use crate::site::vip;
+use crate::site::{node_name, vip};
 use crate::{WIRE, judge, measure};
 
 /// The ways in which a user moves the vips away from a node.
@@ -116,6 +116,25 @@ fn traffic_leaves_a_node_without_ip_forwarding_after_the_wait_and_stays_away_dur
         assert!(!receivers(&cluster).contains(&broken));
         cluster.fault(Fault::Start(broken));
         assert_nothing_moves(&mut cluster, 60_000);
+    }
+}
+
+#[test]
+fn node_that_joins_attracts_vips_only_if_its_data_path_is_better() {
+    for forwards in [false, true] {
+        let mut cluster = started(3, 1);
+        let joining = (owner(&cluster) + 1) % 3;
+        cluster.fault(Fault::Power(joining, false));
+        cluster.node_mut(joining).report = None;
+        cluster.edit(1, |site| site.speakers.retain(|node, _| *node != node_name(joining)));
+        cluster.all().for_each(|node| cluster.fault(Fault::IpForwarding(node, forwards && node == joining)));
+        assert_nothing_moves(&mut cluster, 60_000);
+
+        cluster.fault(Fault::Power(joining, true));
+        assert_nothing_moves(&mut cluster, 15_000);
+        cluster.run(45_000);
+
+        assert_eq!(owner(&cluster) == joining, forwards);
     }
 }
 
