@@ -8,8 +8,8 @@ use ironlb_model::{Interfaces, IpFamily, SpeakerReport};
 
 use crate::{Announcements, other_proxy};
 
-// In IPv4, the interface on which a packet arrives decides, and `ip_forward` sets all interfaces. In IPv6, only `all`
-// decides (Documentation/networking/ip-sysctl.rst).
+// In IPv4, the interface on which a packet arrives decides, and `ip_forward` sets all interfaces. In IPv6, `all`
+// decides, unless the interface has `force_forwarding` (Documentation/networking/ip-sysctl.rst).
 const IP_FORWARD: &str = "net/ipv4/ip_forward";
 const IPV6_FORWARDING: &str = "net/ipv6/conf/all/forwarding";
 
@@ -25,14 +25,15 @@ pub struct IpForwarding {
 }
 
 impl IpForwarding {
-    /// `is_off` says whether a sysctl is 0.
+    /// `read` returns the value of a sysctl, or `None` if the kernel lacks it.
     #[must_use]
     pub fn check(
         decided: &Announcements,
         report: &SpeakerReport,
         interfaces: &Interfaces,
-        is_off: impl Fn(&str) -> bool,
+        read: impl Fn(&str) -> Option<u8>,
     ) -> Self {
+        let is_off = |path: &str| read(path) == Some(0);
         let mut found = Self::default();
         if !has_kube_proxy(report, interfaces) {
             return found;
@@ -53,7 +54,8 @@ impl IpForwarding {
                 found.disabled.insert(IpFamily::V4);
             }
         }
-        if vips(decided).any(IpAddr::is_ipv6) && is_off(IPV6_FORWARDING) {
+        let is_forced = |name| read(&format!("net/ipv6/conf/{name}/force_forwarding")) == Some(1);
+        if vips(decided).any(IpAddr::is_ipv6) && is_off(IPV6_FORWARDING) && !interfaces.by_name.keys().any(is_forced) {
             found.sysctls.push(IPV6_FORWARDING.to_owned());
             found.disabled.insert(IpFamily::V6);
         }
@@ -177,10 +179,26 @@ mod tests {
             let mut decided = step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
             change(&mut decided, &mut view.interfaces);
 
-            let found = IpForwarding::check(&decided, &decided.report, &view.interfaces, |path| off.contains(&path));
+            let read = |path: &str| off.contains(&path).then_some(0);
+            let found = IpForwarding::check(&decided, &decided.report, &view.interfaces, read);
 
             assert_eq!(found.sysctls, sysctls, "{name}");
             assert_eq!(Vec::from_iter(found.disabled), disabled, "{name}");
+        }
+    }
+
+    #[test]
+    fn ipv6_forwards_on_an_interface_with_force_forwarding() {
+        let view = LocalView { interfaces: interfaces(0), kube_proxy: Some(true), ..LocalView::new(node_name(0)) };
+        let mut decided = step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
+        decided.withheld = [(ip("fd00::1"), crate::WithholdCause::NoPool)].into();
+
+        for forced in [None, Some(0), Some(1)] {
+            let read = |path: &str| if path == "net/ipv6/conf/eth0/force_forwarding" { forced } else { Some(0) };
+
+            let found = IpForwarding::check(&decided, &decided.report, &view.interfaces, read);
+
+            assert_eq!(found.disabled.contains(&V6), forced != Some(1), "{forced:?}");
         }
     }
 
@@ -195,7 +213,7 @@ mod tests {
             };
             let decided = step(&site(3, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
 
-            let found = IpForwarding::check(&decided, &decided.report, &view.interfaces, |_| true);
+            let found = IpForwarding::check(&decided, &decided.report, &view.interfaces, |_| Some(0));
 
             assert_eq!(found, IpForwarding { sysctls: vec![IP_FORWARD.to_owned()], disabled: [V4].into() });
         }

@@ -296,9 +296,12 @@ impl Worker {
     /// True if the warning has changed.
     fn check_ip_forwarding(&mut self) -> bool {
         let Some(decision) = &self.decision else { return false };
-        let is_off = |path: &str| return_path::read_sysctl(path) == Some(0);
-        let IpForwarding { sysctls, disabled } =
-            IpForwarding::check(&decision.step.announcements, &decision.report.shared, &decision.interfaces, is_off);
+        let IpForwarding { sysctls, disabled } = IpForwarding::check(
+            &decision.step.announcements,
+            &decision.report.shared,
+            &decision.interfaces,
+            return_path::read_sysctl,
+        );
         self.ip_forwarding_disabled = Some(disabled);
         let has_changed = self.warnings.disabled_forwarding.set((!sysctls.is_empty()).then(|| sysctls.join(", ")));
         if has_changed && let Some(sysctls) = self.warnings.disabled_forwarding.cause() {

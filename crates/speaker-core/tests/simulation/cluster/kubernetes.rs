@@ -175,7 +175,7 @@ impl Cluster {
         tables.record_status(ProxyStatus::HealthyWithNftables, now);
         let IpForwarding { disabled, .. } =
             IpForwarding::check(&decision.step.announcements, &decision.report.shared, &decision.interfaces, |_| {
-                lacks_ip_forwarding
+                Some(u8::from(!lacks_ip_forwarding))
             });
         let has_changed = disabled != decision.report.shared.ip_forwarding_disabled;
         if has_changed || process.facts.missing_proxy_rules != tables.confirmed {
