@@ -97,6 +97,14 @@ spec:
                     name:
                       description: The name of the interface.
                       type: string
+                    onLinkPrefixes:
+                      description: >-
+                        The /32 and /128 addresses whose subnet only an on-link route defines, each
+                        with the length of that route.
+                      items:
+                        type: string
+                      maxItems: 4
+                      type: array
                     prefixes:
                       description: The addresses of the interface with their prefix length.
                       items:

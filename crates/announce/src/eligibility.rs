@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use ironlb_model::{Choices, Eip, InterfaceName, IpFamily, Node, NodeName, NodeSet, Prefix, SpeakerSummary, is_subnet};
 
-use crate::candidates::{Candidates, Cordon, Links, is_never_candidate};
+use crate::candidates::{Candidate, Candidates, Cordon, Links, is_never_candidate};
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::reporter::reports_for;
 use crate::serving::unserved;
@@ -402,6 +402,8 @@ struct EipRules<'a> {
     with_off_subnet: NodeSet,
     /// For each subnet of those interfaces: the nodes that have it.
     lans: BTreeMap<Prefix, NodeSet>,
+    /// The same for the subnets that only an on-link route defines. Only a cordon may use them.
+    on_link: BTreeMap<Prefix, NodeSet>,
     /// For each subnet of an interface that the Eip allows: the nodes that have it.
     subnets: BTreeMap<Prefix, NodeSet>,
     /// The prefix lengths in `subnets`. A vip is looked up once for each.
@@ -425,6 +427,7 @@ impl<'a> EipRules<'a> {
             tiers: candidates.tiers_for(eip),
             with_off_subnet: candidates.index.none(),
             lans: BTreeMap::new(),
+            on_link: BTreeMap::new(),
             subnets: BTreeMap::new(),
             lengths: BTreeSet::new(),
             lans_of_subnets: OnceCell::new(),
@@ -448,6 +451,9 @@ impl<'a> EipRules<'a> {
                 self.with_off_subnet.insert(n);
                 for subnet in nic.subnets() {
                     self.lans.entry(subnet.trunc()).or_insert_with(|| candidates.index.none()).insert(n);
+                }
+                for subnet in on_link_prefixes(candidate, nic.name, view).into_iter().flatten() {
+                    self.on_link.entry(subnet.trunc()).or_insert_with(|| candidates.index.none()).insert(n);
                 }
             }
             for subnet in allowed.iter().flat_map(|nic| nic.prefixes).filter(|prefix| is_subnet(prefix)) {
@@ -592,7 +598,8 @@ impl<'a> EipRules<'a> {
             return None;
         }
 
-        let successors = self.nodes_sharing_subnet(owner, vip)?.overlap(healthy)?;
+        let in_subnet = self.nodes_sharing_subnet(owner, vip).and_then(|nodes| nodes.overlap(healthy));
+        let successors = in_subnet.or_else(|| self.successors_on_link(candidates, owner, vip, healthy))?;
 
         // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place. A filter at
         // the owner counts too, because the packets of earlier owners pass through it.
@@ -614,6 +621,24 @@ impl<'a> EipRules<'a> {
         let of_family =
             self.lans.iter().filter(|(lan, _)| lan.prefix_len() > 0 && lan.addr().is_ipv4() == vip.is_ipv4());
         of_family.map(|(_, nodes)| nodes).find(|nodes| nodes.contains(owner))
+    }
+
+    /// The `healthy` nodes on the owner's LAN, if an on-link route puts all of them into one subnet with the owner. The
+    /// election ignores these routes, so a node without the route could take the vip, and would reset its connections.
+    fn successors_on_link(
+        &self,
+        candidates: &Candidates<'_>,
+        owner: usize,
+        vip: IpAddr,
+        healthy: &NodeSet,
+    ) -> Option<NodeSet> {
+        let successors = self.on_same_lan(candidates, owner, vip).overlap(healthy)?;
+        let mut of_family = self.on_link.iter().filter(|(subnet, _)| subnet.addr().is_ipv4() == vip.is_ipv4());
+        let has_common_subnet = of_family.any(|(subnet, by_route)| {
+            let nodes = candidates.union(self.lans.get(subnet).into_iter().chain([by_route]));
+            nodes.contains(owner) && successors.iter().all(|node| nodes.contains(node))
+        });
+        has_common_subnet.then_some(successors)
     }
 
     /// The nodes on the LAN on which `node` would answer for this vip.
@@ -702,6 +727,14 @@ fn routes_of<'r>(
     view: &'r LocalView,
 ) -> &'r BTreeMap<IpAddr, InterfaceName> {
     report.filter(|_| *node != view.node).map_or(&view.can_reach, |report| &report.can_reach)
+}
+
+/// The view of this node is newer than its report.
+fn on_link_prefixes<'r>(of: &Candidate<'r>, interface: &InterfaceName, view: &'r LocalView) -> Option<&'r Vec<Prefix>> {
+    if *of.name == view.node {
+        return view.on_link_prefixes.get(interface);
+    }
+    of.report?.interfaces.iter().find(|nic| nic.name == *interface).map(|nic| &nic.on_link_prefixes)
 }
 
 /// True if hellos show an address of this interface and an address of this subnet on one LAN.

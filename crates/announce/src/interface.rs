@@ -6,16 +6,16 @@
 //! can choose the interface instead.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 use std::net::IpAddr;
 
 use ironlb_model::{
-    Eip, Interface, InterfaceChoice, InterfaceName, Interfaces, IpFamily, Node, Prefix, ReportedInterface,
-    SpeakerSummary, is_link_local, is_subnet, subnets,
+    Eip, Interface, InterfaceChoice, InterfaceName, Interfaces, IpFamily, Node, NodeName, Prefix, ReportedInterface,
+    SpeakerReport, SpeakerSummary, is_link_local, is_subnet, subnets,
 };
 
-use crate::{LocalView, WithholdCause};
+use crate::{FullSnapshot, LocalView, OnLinkPrefixes, WithholdCause};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Nic<'a> {
@@ -243,7 +243,37 @@ pub(crate) fn other_addresses(interfaces: &Interfaces) -> impl Iterator<Item = I
     prefixes.map(Prefix::addr).filter(|address| !address.is_loopback())
 }
 
-pub(crate) fn report_entry(interface: &Interface) -> ReportedInterface {
+/// At most this many addresses get a look-up of their on-link route. Chosen: each costs up to 127 netlink requests, and
+/// some network plugins put a single address on the interface of each pod.
+const MAX_WITHOUT_SUBNET: usize = 2 * SpeakerReport::MAX_ON_LINK_PREFIXES;
+
+/// The node's addresses whose subnet only an on-link route can define, for [`LocalView::on_link_prefixes`].
+#[must_use]
+pub fn addresses_without_subnet<'a>(
+    interfaces: &'a Interfaces,
+    snapshot: &FullSnapshot,
+    node: &NodeName,
+) -> Vec<(&'a Interface, IpAddr)> {
+    let mut found = Vec::new();
+    for nic in interfaces.by_name.values().filter(|nic| is_suitable(nic)) {
+        let addresses = nic.prefixes.iter().filter(|own| !is_subnet(own) && !is_link_local(own)).map(Prefix::addr);
+        let alone = addresses.filter(|address| Nic::from(nic).longest_match(*address).is_none());
+        found.extend(alone.map(|address| (nic, address)));
+    }
+    if found.is_empty() {
+        return found;
+    }
+
+    // Another load balancer may have left its vips on an interface. But a Service can also use the address of a Node.
+    let is_of_node = |address: &IpAddr| snapshot.nodes.get(node).is_some_and(|node| node.addresses.contains(address));
+    let vips: BTreeSet<IpAddr> = snapshot.services.values().flat_map(|service| service.addresses()).collect();
+    found.retain(|(_, address)| is_of_node(address) || !vips.contains(address));
+    found.sort_by_key(|(_, address)| !is_of_node(address));
+    found.truncate(MAX_WITHOUT_SUBNET);
+    found
+}
+
+pub(crate) fn report_entry(interface: &Interface, on_link: &OnLinkPrefixes) -> ReportedInterface {
     let mut prefixes: Vec<Prefix> =
         interface.prefixes.iter().filter(|prefix| !is_link_local(prefix)).copied().collect();
     prefixes.sort_unstable();
@@ -252,6 +282,7 @@ pub(crate) fn report_entry(interface: &Interface) -> ReportedInterface {
         alternative_names: interface.alternative_names.clone(),
         up: interface.up,
         prefixes,
+        on_link_prefixes: on_link.get(&interface.name).cloned().unwrap_or_default(),
     }
 }
 

@@ -41,6 +41,9 @@ pub enum ProxyAnswer {
     Serves,
 }
 
+/// For each interface: see [`ReportedInterface::on_link_prefixes`](ironlb_model::ReportedInterface::on_link_prefixes).
+pub type OnLinkPrefixes = BTreeMap<InterfaceName, Vec<Prefix>>;
+
 /// What one speaker knows beside the snapshot.
 ///
 /// Crate `speaker-core` builds it for each [`step()`](crate::step()), from the hellos on its LANs and the facts about
@@ -49,6 +52,7 @@ pub enum ProxyAnswer {
 pub struct LocalView {
     pub node: NodeName,
     pub interfaces: Interfaces,
+    pub on_link_prefixes: OnLinkPrefixes,
     /// For each `can_reach:` target of an Eip: the interface of this node's route to the target, if there is a route.
     pub can_reach: BTreeMap<IpAddr, InterfaceName>,
     /// The default gateways of this node.
@@ -109,6 +113,7 @@ impl LocalView {
         Self {
             node,
             interfaces: Interfaces::default(),
+            on_link_prefixes: OnLinkPrefixes::new(),
             can_reach: BTreeMap::new(),
             gateways: BTreeSet::new(),
             default_next_hops: BTreeSet::new(),

@@ -26,11 +26,12 @@ pub(crate) fn report(
 ) -> SpeakerReport {
     let mut named = named_interfaces(snapshot);
     named.extend(view.can_reach.values());
+    let interfaces = reportable_interfaces(&view.interfaces, |name| named.contains(name));
     SpeakerReport {
         node: view.node.clone(),
         ready: true,
         macs: own_macs(&view.interfaces, &named).into_iter().collect(),
-        interfaces: reportable_interfaces(&view.interfaces, |name| named.contains(name)).map(report_entry).collect(),
+        interfaces: interfaces.map(|interface| report_entry(interface, &view.on_link_prefixes)).collect(),
         other_addresses: other_addresses(&view.interfaces).take(SpeakerReport::MAX_OTHER_ADDRESSES).collect(),
         ipvs: has_ipvs(&view.interfaces),
         kube_proxy: view.kube_proxy,

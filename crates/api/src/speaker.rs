@@ -25,6 +25,7 @@ const MAX_NAMED: usize = ironlb_model::LanReport::MAX_NAMED;
 pub(crate) const MAX_INTERFACES: usize = ironlb_model::SpeakerReport::MAX_INTERFACES;
 pub(crate) const MAX_MACS: usize = 2 * MAX_INTERFACES;
 pub(crate) const MAX_PREFIXES: usize = 256;
+pub(crate) const MAX_ON_LINK_PREFIXES: usize = ironlb_model::SpeakerReport::MAX_ON_LINK_PREFIXES;
 pub(crate) const MAX_ALTERNATIVE_NAMES: usize = 8;
 pub(crate) const MAX_CAN_REACH: usize = 32;
 pub(crate) const MAX_GATEWAYS: usize = 32;
@@ -39,7 +40,7 @@ const MAX_CONDITIONS: usize = 16;
 const MAX_BYTES: usize = 1024 * 1024;
 
 /// An interface keeps this many prefixes in a status that is too large. The most interfaces with the longest names then
-/// need 700 KiB.
+/// need 750 KiB.
 const KEPT_PREFIXES: usize = ironlb_model::SpeakerReport::KEPT_PREFIXES;
 
 /// A Speaker has only a status.
@@ -150,6 +151,7 @@ impl SpeakerStatus {
         cut(&mut self.interfaces, MAX_INTERFACES);
         for interface in self.interfaces.iter_mut().flatten() {
             cut_prefixes(&mut interface.prefixes, longest);
+            cut(&mut interface.on_link_prefixes, MAX_ON_LINK_PREFIXES);
             cut(&mut interface.alternative_names, MAX_ALTERNATIVE_NAMES);
             cut(&mut interface.can_reach, MAX_CAN_REACH);
             if let Some(hellos) = &mut interface.hellos {
@@ -239,6 +241,10 @@ pub struct SpeakerInterface {
     /// The addresses of the interface with their prefix length, such as `192.0.2.1/24`.
     #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
+    /// The /32 and /128 addresses whose subnet only an on-link route defines, as with DHCPv6. Each has the prefix
+    /// length of that route.
+    #[schemars(extend("maxItems" = MAX_ON_LINK_PREFIXES))]
+    pub on_link_prefixes: Option<Vec<String>>,
     /// The `can_reach:` targets of Eips that the node reaches through this interface.
     #[schemars(extend("maxItems" = MAX_CAN_REACH))]
     pub can_reach: Option<Vec<String>>,

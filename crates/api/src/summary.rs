@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 use crate::speaker::{
-    MAX_ALTERNATIVE_NAMES, MAX_CAN_REACH, MAX_FAMILIES, MAX_GATEWAYS, MAX_INTERFACES, MAX_LISTED, MAX_MACS, MAX_PATHS,
-    MAX_PREFIXES, MAX_SESSIONS, MAX_WITHHELD, cut, cut_prefixes, shrink,
+    MAX_ALTERNATIVE_NAMES, MAX_CAN_REACH, MAX_FAMILIES, MAX_GATEWAYS, MAX_INTERFACES, MAX_LISTED, MAX_MACS,
+    MAX_ON_LINK_PREFIXES, MAX_PATHS, MAX_PREFIXES, MAX_SESSIONS, MAX_WITHHELD, cut, cut_prefixes, shrink,
 };
 use crate::{Asn, BlockedPath};
 
@@ -100,6 +100,7 @@ impl SummaryStatus {
         cut(&mut self.interfaces, MAX_INTERFACES);
         for interface in self.interfaces.iter_mut().flatten() {
             cut_prefixes(&mut interface.prefixes, longest);
+            cut(&mut interface.on_link_prefixes, MAX_ON_LINK_PREFIXES);
             cut(&mut interface.alternative_names, MAX_ALTERNATIVE_NAMES);
             cut(&mut interface.can_reach, MAX_CAN_REACH);
         }
@@ -131,6 +132,9 @@ pub struct SummaryInterface {
     /// The addresses of the interface with their prefix length.
     #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
+    /// The /32 and /128 addresses whose subnet only an on-link route defines, each with the length of that route.
+    #[schemars(extend("maxItems" = MAX_ON_LINK_PREFIXES))]
+    pub on_link_prefixes: Option<Vec<String>>,
     /// The `can_reach:` targets of Eips that the node reaches through this interface.
     #[schemars(extend("maxItems" = MAX_CAN_REACH))]
     pub can_reach: Option<Vec<String>>,

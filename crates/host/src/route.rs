@@ -5,10 +5,10 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use futures::TryStreamExt as _;
-use ironlb_model::{DefaultGateway, InterfaceName, IpFamily};
+use ironlb_model::{DefaultGateway, InterfaceName, IpFamily, Prefix};
 use nix::errno::Errno;
 use rtnetlink::packet_route::route::{
-    RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteNextHopFlags, RouteType, RouteVia,
+    RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteNextHopFlags, RouteType, RouteVia,
 };
 use rtnetlink::{Handle, RouteMessageBuilder, new_connection};
 use tokio::task::JoinSet;
@@ -103,14 +103,38 @@ impl Netlink {
         Ok((route.header.kind == RouteType::Unicast && !names.is_empty()).then_some(names))
     }
 
+    /// An address of this node, with the length of the narrowest route that contains it and other addresses. Only the
+    /// routes of the main table count that use this interface without a gateway, and no default route.
+    ///
+    /// # Errors
+    /// [`RouteError::Netlink`]: the kernel does not answer.
+    pub async fn on_link_prefix(&self, own: IpAddr, interface: u32) -> Result<Option<Prefix>, RouteError> {
+        // A table can have a million routes, and the route to `own` is the local one. So this looks up one other
+        // address of each prefix that contains `own`, from the narrowest to the widest.
+        for bit in 0..Prefix::from(own).max_prefix_len() - 1 {
+            let other = match own {
+                IpAddr::V4(own) => Ipv4Addr::from(own.to_bits() ^ (1 << bit)).into(),
+                IpAddr::V6(own) => Ipv6Addr::from(own.to_bits() ^ (1 << bit)).into(),
+            };
+            let mut query = whole_route_query(other);
+            query.attributes.push(RouteAttribute::Oif(interface));
+            // Without this flag, IPv4 names the main table for each route.
+            query.header.flags |= RouteFlags::LookupTable;
+            let Some(route) = self.look_up_route(query).await? else { continue };
+
+            let RouteHeader { table, kind, destination_prefix_length: length, .. } = route.header;
+            let is_on_link =
+                kind == RouteType::Unicast && interface_of(&route) == Some(interface) && !has_gateway(&route);
+            let prefix = Prefix::new(own, length).ok().filter(|prefix| length > 0 && prefix.contains(&other));
+            if table == RouteHeader::RT_TABLE_MAIN && is_on_link && prefix.is_some() {
+                return Ok(prefix);
+            }
+        }
+        Ok(None)
+    }
+
     async fn whole_route_to(&self, address: IpAddr) -> Result<Option<RouteMessage>, RouteError> {
-        let mut query = match address {
-            IpAddr::V4(to) => v4_query(to).build(),
-            IpAddr::V6(to) => v6_query(to).build(),
-        };
-        // Without this flag, the kernel names only one of several next hops.
-        query.header.flags |= RouteFlags::FibMatch;
-        self.look_up_route(query).await
+        self.look_up_route(whole_route_query(address)).await
     }
 
     async fn look_up_route(&self, query: RouteMessage) -> Result<Option<RouteMessage>, RouteError> {
@@ -126,6 +150,16 @@ impl Netlink {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+fn whole_route_query(address: IpAddr) -> RouteMessage {
+    let mut query = match address {
+        IpAddr::V4(to) => v4_query(to).build(),
+        IpAddr::V6(to) => v6_query(to).build(),
+    };
+    // Without this flag, the kernel names only one of several next hops, and not the length of the route.
+    query.header.flags |= RouteFlags::FibMatch;
+    query
 }
 
 fn v4_query(to: Ipv4Addr) -> RouteMessageBuilder<Ipv4Addr> {

@@ -226,7 +226,13 @@ mod tests {
         let vip = IpAddr::from([192, 0, 2, 9]);
         let eip = Eip { node_addresses: [vip].into(), ..Eip::default() };
         let prefixes = ["192.0.2.1/24", "192.0.2.9/24"].map(|text| text.parse().unwrap()).into();
-        let eth0 = ReportedInterface { name: "eth0".into(), alternative_names: Vec::new(), up: true, prefixes };
+        let eth0 = ReportedInterface {
+            name: "eth0".into(),
+            alternative_names: Vec::new(),
+            up: true,
+            prefixes,
+            on_link_prefixes: Vec::new(),
+        };
         let was_on_node = false;
 
         for (name, report) in [

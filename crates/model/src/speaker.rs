@@ -135,6 +135,17 @@ pub struct ReportedInterface {
     pub up: bool,
     /// The addresses with prefix length.
     pub prefixes: Vec<Prefix>,
+    /// The single addresses in `prefixes` that lie in an on-link route, each with the length of that route.
+    ///
+    /// Routes come and go, and older speakers report none. So this list must not choose an owner or an interface.
+    pub on_link_prefixes: Vec<Prefix>,
+}
+
+impl ReportedInterface {
+    /// `prefixes` and `on_link_prefixes`. The node reaches the hosts in them without a router.
+    pub fn all_prefixes(&self) -> impl Iterator<Item = &Prefix> + Clone {
+        self.prefixes.iter().chain(&self.on_link_prefixes)
+    }
 }
 
 /// Whose hellos arrive on one interface. Only exceptions are named, so the report does not grow with the LAN.
@@ -306,6 +317,9 @@ impl SpeakerReport {
 
     /// A Speaker that is too large still lists this many prefixes of each interface, subnets first.
     pub const KEPT_PREFIXES: usize = 32;
+
+    /// The limit of the `on_link_prefixes` of an interface. Chosen: DHCP gives an interface one address in each family.
+    pub const MAX_ON_LINK_PREFIXES: usize = 4;
 
     /// The limit of `withheld`, as in the schema of the Speaker.
     pub const MAX_WITHHELD: usize = 100;

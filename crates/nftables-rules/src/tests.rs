@@ -174,6 +174,16 @@ fn a_bgp_ring_has_the_nodes_of_the_subnet_that_forward() {
             hop: Some(RingHop { next: 2, nodes: 2, resets: true }),
         },
         Row {
+            name: "only an on-link route defines the subnet",
+            nodes: 3,
+            change: |node| {
+                let eth0 = node.view.interfaces.by_name.get_mut(&"eth0".into()).unwrap();
+                let subnet = std::mem::replace(&mut eth0.prefixes, vec![node_address(0).into()]);
+                node.view.on_link_prefixes.insert("eth0".into(), subnet);
+            },
+            hop: Some(RingHop { next: 1, nodes: 3, resets: true }),
+        },
+        Row {
             name: "next node is on another subnet",
             nodes: 3,
             change: |node| node.report(1).interfaces.truncate(1),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, Objects, ProxyAnswer, ProxyProbe, Snapshot, Step};
+use ironlb_announce::{Drain, Established, Objects, OnLinkPrefixes, ProxyAnswer, ProxyProbe, Snapshot, Step};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, HostFrame, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName,
@@ -22,6 +22,7 @@ use crate::HandOver;
 pub struct LocalFacts {
     pub can_reach: BTreeMap<IpAddr, InterfaceName>,
     pub gateways: BTreeSet<IpAddr>,
+    pub on_link_prefixes: OnLinkPrefixes,
     pub default_next_hops: BTreeSet<DefaultGateway>,
     pub established: BTreeMap<String, Established>,
     pub reconnecting: BTreeSet<String>,

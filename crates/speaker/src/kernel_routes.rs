@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::BgpPlan;
-use ironlb_host::route::{default_gateway, default_next_hops, forwards_to_router, route_interface};
-use ironlb_model::{DefaultGateway, InterfaceName, IpFamily, Prefix, Timestamp};
+use ironlb_announce::{BgpPlan, OnLinkPrefixes};
+use ironlb_host::route::{
+    Netlink, RouteError, default_gateway, default_next_hops, forwards_to_router, route_interface,
+};
+use ironlb_model::{DefaultGateway, Interface, InterfaceName, IpFamily, Prefix, Timestamp};
 use tracing::{debug, info};
 
 /// How long answers for `can_reach:` and the gateways are valid while no interface changes. Chosen: a look-up costs 8
@@ -103,6 +105,17 @@ impl Routes {
         self.interfaces = interfaces;
         self.targets = targets;
     }
+}
+
+/// The on-link routes of these addresses. Fails if the kernel does not answer.
+pub(crate) async fn on_link_prefixes(addresses: Vec<(&Interface, IpAddr)>) -> Result<OnLinkPrefixes, RouteError> {
+    let mut found = OnLinkPrefixes::new();
+    for (interface, address) in addresses {
+        if let Some(prefix) = Netlink::connect()?.on_link_prefix(address, interface.index).await? {
+            found.entry(interface.name.clone()).or_default().push(prefix);
+        }
+    }
+    Ok(found)
 }
 
 /// Two unused addresses of an aggregate, and a router that may send packets to them.

@@ -184,6 +184,7 @@ pub(crate) fn summary_status(summary: &SpeakerSummary) -> SummaryStatus {
         alternative_names: texts(&interface.alternative_names),
         up: Some(interface.up),
         prefixes: texts(&interface.prefixes),
+        on_link_prefixes: texts(&interface.on_link_prefixes),
         can_reach: targets_through(&interface.name, &summary.can_reach),
         sends_hellos: summary.lans.contains(&interface.name).then_some(true),
     });
@@ -404,6 +405,7 @@ fn interfaces(report: &SpeakerReport) -> Vec<SpeakerInterface> {
         alternative_names: texts(&interface.alternative_names),
         up: Some(interface.up),
         prefixes: Some(interface.prefixes.iter().map(ToString::to_string).collect()),
+        on_link_prefixes: texts(&interface.on_link_prefixes),
         can_reach: targets_through(&interface.name, &report.can_reach),
         hellos: report.lans.get(&interface.name).map(hellos),
     });
@@ -457,6 +459,7 @@ mod tests {
                 alternative_names: vec!["ens1".into()],
                 up: true,
                 prefixes,
+                on_link_prefixes: vec!["fd00::9/64".parse().unwrap()],
             }],
             other_addresses: vec![drained],
             ipvs: true,

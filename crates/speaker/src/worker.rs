@@ -6,7 +6,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{BadReturnPath, FullSnapshot, IpForwarding, KernelPaths, Objects, served_families};
+use ironlb_announce::{
+    BadReturnPath, FullSnapshot, IpForwarding, KernelPaths, Objects, OnLinkPrefixes, addresses_without_subnet,
+    served_families,
+};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
@@ -16,12 +19,12 @@ use ironlb_model::{IpFamily, NodeName, ReducedEndpoints, Reducer, Settings, Time
 use ironlb_speaker_core::{Decision, Input, LocalFacts, pause_after};
 use ironlb_telemetry::Pings;
 use tokio::sync::{mpsc, watch};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use crate::bgp::BgpSessions;
 use crate::kept_snapshot::KeptSnapshot;
 use crate::kernel_answers::{self, KernelAnswers};
-use crate::kernel_routes::{Aggregates, Routes};
+use crate::kernel_routes::{Aggregates, Routes, on_link_prefixes};
 use crate::kube_proxy::KubeProxy;
 use crate::losses::{Instability, Losses};
 use crate::metrics::SpeakerMetrics;
@@ -66,6 +69,7 @@ struct Worker {
     context: Context,
     started: WallTime,
     routes: Routes,
+    on_link_prefixes: OnLinkPrefixes,
     aggregates: Aggregates,
     /// The newest snapshot, with all pods.
     snapshot: Option<Arc<FullSnapshot>>,
@@ -85,6 +89,7 @@ pub(crate) async fn run(context: Context) {
         context,
         started: clock::wall_time(),
         routes: Routes::default(),
+        on_link_prefixes: OnLinkPrefixes::new(),
         aggregates: Aggregates::default(),
         snapshot: None,
         reducer: Reducer::default(),
@@ -133,6 +138,7 @@ pub(crate) async fn run(context: Context) {
                 this.update_warnings(&kernel);
                 has_changed |= this.ip_forwarding_disabled != disabled_before;
                 has_changed |= this.routes.renew(clock::now()).await;
+                has_changed |= this.look_up_on_link_prefixes().await;
                 kernel_paths.set(this.read_kernel_paths());
             }
             Ok(()) = context.hello_keys.changed() => this.write(),
@@ -168,10 +174,12 @@ impl Worker {
         let targets = snapshot.as_deref().map(|snapshot| ironlb_announce::can_reach_targets(snapshot, last_step));
         self.routes.refresh(targets.unwrap_or_default(), now).await;
         self.aggregates.refresh(now).await;
+        // The first rules need these routes, or an upgrade would take this node out of the rings.
+        if std::mem::replace(&mut self.snapshot, snapshot.clone()).is_none() {
+            self.look_up_on_link_prefixes().await;
+        }
         let facts = self.local_facts(stale_since, last_contact);
         let mut pause = Duration::ZERO;
-
-        self.snapshot.clone_from(&snapshot);
 
         // A send fails if the loop has ended, and `run` learns that from the jobs.
         if let Some(snapshot) = snapshot {
@@ -191,6 +199,19 @@ impl Worker {
         now + pause
     }
 
+    /// True if the result has changed. If the kernel does not answer, the old result stays.
+    async fn look_up_on_link_prefixes(&mut self) -> bool {
+        let Some(snapshot) = &self.snapshot else { return false };
+        let interfaces = Arc::clone(&self.context.layer2.interfaces().borrow());
+        match on_link_prefixes(addresses_without_subnet(&interfaces, snapshot, &self.context.node)).await {
+            Ok(found) => std::mem::replace(&mut self.on_link_prefixes, found) != self.on_link_prefixes,
+            Err(error) => {
+                debug!(%error, "cannot look up the on-link routes; keeping the last result");
+                false
+            }
+        }
+    }
+
     fn local_facts(&mut self, stale_since: Option<Timestamp>, last_contact: Option<Timestamp>) -> LocalFacts {
         let context = &mut self.context;
         let rules = context.rules.status.borrow().decided.clone();
@@ -202,6 +223,7 @@ impl Worker {
             rules_pending: rules.is_pending,
             can_reach: self.routes.can_reach_interfaces().clone(),
             gateways: self.routes.gateways().clone(),
+            on_link_prefixes: self.on_link_prefixes.clone(),
             default_next_hops: self.routes.default_next_hops().clone(),
             established: context.bgp.established(),
             reconnecting: context.bgp.reconnecting(),

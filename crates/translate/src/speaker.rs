@@ -129,6 +129,7 @@ fn summary_interface(given: &api::SummaryInterface) -> ReportedInterface {
         alternative_names: texts(&given.alternative_names).map(Into::into).collect(),
         up: given.up.unwrap_or(false),
         prefixes: texts(&given.prefixes).filter_map(|text| text.parse().ok()).collect(),
+        on_link_prefixes: texts(&given.on_link_prefixes).filter_map(|text| text.parse().ok()).collect(),
     }
 }
 
@@ -173,6 +174,7 @@ fn read_interface(given: &api::SpeakerInterface, problems: &mut Problems) -> Rep
         alternative_names: given.alternative_names.iter().flatten().map(|name| name.as_str().into()).collect(),
         up: given.up.unwrap_or(false),
         prefixes,
+        on_link_prefixes: texts(&given.on_link_prefixes).filter_map(|text| text.parse().ok()).collect(),
     }
 }
 

@@ -319,6 +319,7 @@ pub fn add_node(snapshot: &mut Snapshot, node: &str, address: &str, interfaces: 
         alternative_names: Vec::new(),
         up: true,
         prefixes: prefixes.iter().map(|prefix| prefix.parse().expect("a prefix")).collect(),
+        on_link_prefixes: Vec::new(),
     });
     Arc::make_mut(snapshot.speakers.get_mut(&name).expect("added")).interfaces = interfaces.collect();
 }

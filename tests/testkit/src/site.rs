@@ -159,6 +159,7 @@ pub fn report(n: u32) -> SpeakerSummary {
                 alternative_names: i.alternative_names.clone(),
                 up: i.up,
                 prefixes: i.prefixes.clone(),
+                on_link_prefixes: Vec::new(),
             })
             .collect(),
         ..SpeakerSummary::default()
@@ -175,6 +176,7 @@ pub fn reports(n: u32, interfaces: &[(&str, bool, &[&str])]) -> SpeakerSummary {
                 alternative_names: Vec::new(),
                 up: *up,
                 prefixes: prefixes.iter().map(prefix).collect(),
+                on_link_prefixes: Vec::new(),
             })
             .collect(),
         ..report(n)

@@ -130,7 +130,7 @@ fn alternative_names_count_as_names() {
     assert_eq!(reported_for("enp2s0"), 2);
     assert_eq!(reported_for("enp3s0"), 1);
     assert_eq!(
-        report_entry(&all.by_name[&"eth0".into()]).alternative_names,
+        report_entry(&all.by_name[&"eth0".into()], &OnLinkPrefixes::new()).alternative_names,
         ["enx020000000001".into(), "enp1s0".into()]
     );
 }
@@ -164,7 +164,10 @@ fn pods_interfaces_are_not_reported_unless_an_eip_names_them() {
     let names: Vec<String> =
         reportable_interfaces(&all, |name| name.as_str() == "eth1").map(|i| i.name.to_string()).collect();
     assert_eq!(names, ["eth0", "eth1"]);
-    assert_eq!(report_entry(&all.by_name[&"eth0".into()]).prefixes, ["192.0.2.9/24".parse().unwrap()]);
+    assert_eq!(
+        report_entry(&all.by_name[&"eth0".into()], &OnLinkPrefixes::new()).prefixes,
+        ["192.0.2.9/24".parse().unwrap()]
+    );
 }
 
 #[test]
@@ -172,4 +175,20 @@ fn vips_that_ipvs_binds_are_not_reported_as_addresses_of_the_node() {
     let all = of(&[kube_ipvs0(&["192.0.2.1/32"]), loopback(&["127.0.0.1/8", "203.0.113.9/32"])]);
 
     assert_eq!(other_addresses(&all).collect::<Vec<_>>(), [ip("203.0.113.9")]);
+}
+
+#[test]
+fn only_single_addresses_of_the_node_outside_its_subnets_need_an_on_link_route() {
+    let mut site = ironlb_testkit::site::site(1, 0);
+    crate::site::put_service(&mut site, crate::site::service("s0", &[ip("fd00::9"), ip("10.255.0.1")]));
+    let all = of(&[
+        interface("eth0", &["10.255.0.1/32", "fd00::1/128", "fd00::9/128", "fe80::1/128"]),
+        interface("eth1", &["192.0.2.1/24", "192.0.2.2/32", "fd01::1/64", "fd01::2/128"]),
+        kube_ipvs0(&["10.96.0.1/32"]),
+        loopback(&["203.0.113.1/32"]),
+    ]);
+
+    let found = addresses_without_subnet(&all, &site, &node(0).name);
+
+    assert_eq!(Vec::from_iter(found.iter().map(|(_, address)| *address)), [ip("10.255.0.1"), ip("fd00::1")]);
 }

@@ -584,6 +584,7 @@ fn condition_does_not_name_an_owner_that_was_replaced() {
                 alternative_names: Vec::new(),
                 up: true,
                 prefixes,
+                on_link_prefixes: Vec::new(),
             };
             report(&mut one, node).interfaces = vec![eth0];
             report(&mut one, node).epochs = [(ip("10.0.0.1"), epoch)].into();

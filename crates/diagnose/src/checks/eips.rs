@@ -1,10 +1,10 @@
 //! Checks of the Eips.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_model::well_known::condition::{ACCEPTED, READY};
-use ironlb_model::{Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot};
+use ironlb_model::{Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot, subnets};
 
 use crate::connections::other_default_interface;
 use crate::eip::ready::{check_interface, check_nodes, check_peers, check_sessions};
@@ -121,21 +121,25 @@ fn missing_gateway(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
 /// How the nodes use a subnet. The greater one is likelier to be a LAN.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SubnetUse {
+    /// The number of nodes that have the subnet on an interface with an address of their Node.
     internal_ips: usize,
     nodes: usize,
 }
 
 fn node_subnets(snapshot: &Snapshot) -> BTreeMap<Prefix, SubnetUse> {
-    let mut subnets: BTreeMap<Prefix, SubnetUse> = BTreeMap::new();
+    let mut lans: BTreeMap<Prefix, SubnetUse> = BTreeMap::new();
     for report in snapshot.speakers.values() {
         let addresses = snapshot.nodes.get(&report.node).map(|node| node.addresses.as_slice()).unwrap_or_default();
-        for subnet in report.subnets() {
-            let used = subnets.entry(subnet).or_default();
-            used.internal_ips += addresses.iter().filter(|address| subnet.contains(*address)).count();
-            used.nodes += 1;
+        for nic in &report.interfaces {
+            let has_internal_ip = nic.prefixes.iter().any(|own| addresses.contains(&own.addr()));
+            for subnet in subnets(nic.all_prefixes()).collect::<BTreeSet<_>>() {
+                let used = lans.entry(subnet).or_default();
+                used.internal_ips += usize::from(has_internal_ip);
+                used.nodes += 1;
+            }
         }
     }
-    subnets
+    lans
 }
 
 /// The subnets to suggest for an Eip, the likeliest LAN first.
@@ -144,13 +148,11 @@ fn suggested_subnets(subnets: &BTreeMap<Prefix, SubnetUse>, family: IpFamily) ->
     suggested.sort_by_key(|(_, used)| Reverse(**used));
 
     // A subnet of one node without its InternalIP is probably that of its pods.
-    let is_lan = |used: &SubnetUse| used.internal_ips > 0 || used.nodes > 1;
-    match suggested.first() {
-        None => return format!("no {family} subnet"),
-        Some((_, best)) if is_lan(best) => suggested.retain(|(_, used)| is_lan(used)),
-        Some(_) => {}
+    suggested.retain(|(_, used)| used.internal_ips > 0 || used.nodes > 1);
+    if suggested.is_empty() {
+        return format!("the nodes share no {family} subnet");
     }
-    named(suggested.iter().map(|(subnet, _)| subnet))
+    format!("the nodes are in {}", named(suggested.iter().map(|(subnet, _)| subnet)))
 }
 
 /// Layer 2 is for addresses on a LAN of the nodes, and BGP for the others.
@@ -167,7 +169,7 @@ fn check_placement(eip: &Eip, lans: &BTreeMap<Prefix, SubnetUse>, found: &mut Fi
         let needs_subnet = eip.in_layer2() && !eip.in_bgp() && !eip.names_network_of(range.first());
         if needs_subnet && (lan_of_first.is_none() || lan_of_last.is_none()) {
             let subnets = suggested_subnets(lans, range.family());
-            let message = format!("no node subnet contains all of {range}; the nodes are in {subnets}");
+            let message = format!("no node subnet contains all of {range}; {subnets}");
             return found.add(Reason::AddressOutsideSubnet, object(eip), message);
         }
     }

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
 use ironlb_model::{
-    DrainCause, ExcludeLabel, IpFamily, Node, NodeName, ObjectRef, Part, Reason, Severity, Snapshot, SpeakerReport,
-    is_same_lan,
+    DrainCause, ExcludeLabel, IpFamily, Node, NodeName, ObjectRef, Part, Reason, ReportedInterface, Severity, Snapshot,
+    SpeakerReport, is_same_lan,
 };
 
 use crate::failed_nodes::is_heard;
@@ -94,7 +94,8 @@ fn needs_default_route(snapshot: &Snapshot, report: &SpeakerReport, family: IpFa
 fn may_be_on_link(report: &SpeakerReport, gateway: IpAddr) -> bool {
     // Router advertisements name a link-local address (RFC 4861 section 4.2).
     let is_link_local = matches!(gateway, IpAddr::V6(address) if address.is_unicast_link_local());
-    is_link_local || report.interfaces.iter().flat_map(|nic| &nic.prefixes).any(|subnet| subnet.contains(&gateway))
+    is_link_local
+        || report.interfaces.iter().flat_map(ReportedInterface::all_prefixes).any(|subnet| subnet.contains(&gateway))
 }
 
 /// The Layer 2 addresses that a cordoned or drained node has not handed over.

@@ -68,7 +68,13 @@ fn network(prefixes: &[&str], gateway: &str) -> Snapshot {
     report.interfaces.clear();
     for (number, prefix) in prefixes.iter().enumerate() {
         let (name, prefixes) = (format!("eth{number}").as_str().into(), vec![prefix.parse().unwrap()]);
-        report.interfaces.push(ReportedInterface { name, alternative_names: Vec::new(), up: true, prefixes });
+        report.interfaces.push(ReportedInterface {
+            name,
+            alternative_names: Vec::new(),
+            up: true,
+            prefixes,
+            on_link_prefixes: Vec::new(),
+        });
     }
     site
 }

@@ -12,7 +12,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use ironlb_host::clock::now;
-use ironlb_host::route::{RouteError, default_gateway, default_next_hops, route_interface};
+use ironlb_host::route::{Netlink, RouteError, default_gateway, default_next_hops, route_interface};
 use ironlb_layer2::{Config, DropReason, Heard, Lans, Layer2, Limits, Observation, Rate};
 use ironlb_layer2_proto::packet::{Packet, arp};
 use ironlb_model::{FrameKind, HostFrame, InterfaceName, IpFamily, MacAddr, Probe, ProbeKind, successor};
@@ -563,6 +563,42 @@ fn default_gateway_is_found() {
         ip(&format!("-6 route add default via fd77::ff dev {NIC}"));
         let found = ["10.77.0.254", "fd77::ff"].map(|address| address.parse::<IpAddr>().ok());
         assert_eq!([gateway(IpFamily::V4), gateway(IpFamily::V6)], found);
+    });
+}
+
+#[test]
+fn single_address_gets_the_length_of_its_on_link_route_in_the_main_table() {
+    in_namespace(|site| {
+        ip(&format!("link add link {NIC} name upper0 up type macvlan"));
+        let index = ironlb_host::interfaces::index_of(&nic()).unwrap();
+        for (family, own, neighbor, [wide, subnet, other]) in [
+            ("-4", "10.77.0.2", "10.77.0.3", ["10.0.0.0/8", "10.77.0.0/24", "10.77.0.4/30"]),
+            ("-6", "fd77::2", "fd77::3", ["fd77::/16", "fd77::/64", "fd77::4/126"]),
+        ] {
+            let length = || {
+                let found = async { Netlink::connect().unwrap().on_link_prefix(own.parse().unwrap(), index).await };
+                site.runtime.block_on(found).unwrap().map(|prefix| prefix.trunc().to_string())
+            };
+            ip(&format!("address add {own} dev {NIC}"));
+            ip(&format!("{family} rule add table 7"));
+            let steps = [
+                (format!("add {neighbor} dev {NIC}"), None),
+                (format!("add {other} dev {NIC}"), None),
+                (format!("add default dev {NIC}"), None),
+                (format!("add {subnet} dev upper0 metric 1"), None),
+                (format!("add {wide} via {neighbor} dev {NIC}"), None),
+                (format!("add {subnet} dev {NIC} table 7"), None),
+                (format!("delete {subnet} dev {NIC} table 7"), None),
+                (format!("replace {wide} dev {NIC}"), Some(wide)),
+                (format!("add {subnet} dev {NIC} metric 2"), Some(subnet)),
+            ];
+
+            for (step, expected) in steps {
+                ip(&format!("{family} route {step}"));
+
+                assert_eq!(length().as_deref(), expected, "{step}");
+            }
+        }
     });
 }
 

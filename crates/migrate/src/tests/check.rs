@@ -361,6 +361,7 @@ fn a_pool_outside_the_subnets_needs_an_interface_if_a_node_has_several() {
         alternative_names: Vec::new(),
         up: name != "down",
         prefixes: vec![prefix.parse().unwrap()],
+        on_link_prefixes: Vec::new(),
     };
     let severity = |snapshot: &Snapshot, is_installed| interfaces(snapshot, is_installed).first().map(|line| line.0);
 

@@ -46,8 +46,8 @@ impl SpeakerReport {
 }
 
 /// The subnets of an interface with these addresses. Single and link-local addresses do not show a LAN.
-pub fn subnets(prefixes: &[Prefix]) -> impl Iterator<Item = Prefix> {
-    prefixes.iter().filter(|prefix| is_subnet(prefix) && !is_link_local(prefix)).map(Prefix::trunc)
+pub fn subnets<'a>(prefixes: impl IntoIterator<Item = &'a Prefix>) -> impl Iterator<Item = Prefix> {
+    prefixes.into_iter().filter(|prefix| is_subnet(prefix) && !is_link_local(prefix)).map(Prefix::trunc)
 }
 
 /// True if two interfaces with these addresses are on one LAN: they have a subnet in common.

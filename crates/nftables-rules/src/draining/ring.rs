@@ -73,7 +73,8 @@ impl<'a> Rings<'a> {
         let RuleInputs { snapshot, report, .. } = self.inputs;
         let mut nics = member.report.interfaces.iter();
         let nic = nics.find(|nic| nic.prefixes.iter().any(|prefix| prefix.addr() == member.address))?;
-        ring_address(snapshot.nodes.get(&report.node)?, &report.interfaces, &nic.prefixes, IpFamily::of(member.address))
+        let prefixes: Vec<Prefix> = nic.all_prefixes().copied().collect();
+        ring_address(snapshot.nodes.get(&report.node)?, &report.interfaces, &prefixes, IpFamily::of(member.address))
     }
 
     /// True if more nodes of this LAN serve the vip than a ring can have.
@@ -219,10 +220,13 @@ fn reports_of_others<'a>(inputs: &RuleInputs<'a>) -> impl Iterator<Item = &'a Sp
 
 /// The other nodes with an address in a subnet of this interface.
 fn members_on<'a>(nic: &Interface, family: IpFamily, inputs: &RuleInputs<'a>) -> Members<'a> {
+    let reported = inputs.report.interfaces.iter().filter(|own| own.name == nic.name);
+    let prefixes: Vec<Prefix> =
+        nic.prefixes.iter().chain(reported.flat_map(|own| &own.on_link_prefixes)).copied().collect();
     let mut members = Members::new();
     for report in reports_of_others(inputs) {
         let Some(node) = inputs.snapshot.nodes.get(&report.node) else { continue };
-        let Some(address) = ring_address(node, &report.interfaces, &nic.prefixes, family) else { continue };
+        let Some(address) = ring_address(node, &report.interfaces, &prefixes, family) else { continue };
 
         let is_heard = inputs.heard.get(&nic.name).is_some_and(|heard| heard.contains(&report.node));
         let is_dead = !is_heard && inputs.probes.is_dead(&nic.name, address);

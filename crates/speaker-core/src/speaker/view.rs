@@ -34,6 +34,7 @@ impl Speaker {
             is_returning: self.planned_moves.is_returning(),
             receives_forwarded: self.facts.receives_forwarded,
             interfaces: self.debounced_interfaces(),
+            on_link_prefixes: self.facts.on_link_prefixes.clone(),
             can_reach,
             gateways,
             default_next_hops: self.facts.default_next_hops.clone(),

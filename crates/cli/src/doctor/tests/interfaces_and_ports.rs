@@ -64,3 +64,19 @@ fn port_that_no_slice_lists_is_a_warning_if_pods_are_ready() {
         assert_eq!(names(&facts), want, "{object}");
     }
 }
+
+#[test]
+fn on_link_route_is_a_subnet_of_the_nodes_and_a_pod_subnet_is_not() {
+    for on_link in [json!(["fd00::1/64"]), json!([])] {
+        let eth1 = json!({"name": "eth1", "up": true, "prefixes": ["fd00::1/128"], "onLinkPrefixes": on_link});
+        let pods = json!({"name": "cni0", "up": true, "prefixes": ["fd00:244::1/64", "fd00:244::2/64"]});
+        let interfaces = json!([healthy()["Speaker n1"]["status"]["interfaces"][0], eth1, pods]);
+        let facts = facts(&json!({"Eip lan": {"spec": {"address": "fd00::100/126"}}, "Service web": null,
+                                  "Speaker n1": {"status": {"interfaces": interfaces}}}));
+
+        let text = examine(&facts).text().to_string();
+
+        assert_eq!(text.contains("AddressOutsideSubnet"), on_link == json!([]), "{text}");
+        assert!(!text.contains("fd00:244:"), "{text}");
+    }
+}
