@@ -631,7 +631,7 @@ fn has_replaced((vip, next, next_on): &Answering<'_>, (_, old, old_on): &Answeri
 fn off_subnet(report: &SpeakerReport) -> impl Iterator<Item = IpAddr> {
     let is_off = |vip: &IpAddr, name: &InterfaceName| {
         let interface = report.interfaces.iter().find(|interface| interface.name == *name);
-        interface.is_some_and(|interface| !interface.prefixes.iter().any(|prefix| prefix.contains(vip)))
+        interface.is_some_and(|interface| !interface.all_prefixes().any(|prefix| prefix.contains(vip)))
     };
     report.owned.iter().filter(move |(vip, name)| is_off(vip, name)).map(|(vip, _)| *vip)
 }

@@ -343,16 +343,16 @@ pub(crate) fn other_default_interface<'a>(
     vip: IpAddr,
 ) -> Option<&'a ReportedInterface> {
     let mut gateways = report.gateways.iter().filter(|gateway| gateway.is_ipv4() == vip.is_ipv4());
-    if gateways.clone().any(|gateway| is_on_link(&interface.prefixes, *gateway)) {
+    if gateways.clone().any(|gateway| is_on_link(interface.all_prefixes(), *gateway)) {
         return None;
     }
     // A gateway in no subnet, such as a link-local one, may be on any interface.
     let gateway = *gateways.next()?;
-    report.interfaces.iter().find(|other| is_on_link(&other.prefixes, gateway))
+    report.interfaces.iter().find(|other| is_on_link(other.all_prefixes(), gateway))
 }
 
 /// True if a host with these addresses reaches `address` without a router.
-fn is_on_link(prefixes: &[Prefix], address: IpAddr) -> bool {
+fn is_on_link<'a>(prefixes: impl IntoIterator<Item = &'a Prefix>, address: IpAddr) -> bool {
     subnets(prefixes).any(|subnet| subnet.contains(&address))
 }
 

@@ -97,6 +97,12 @@ impl RuleInputs<'_> {
         !self.snapshot.openelb.is_empty()
     }
 
+    /// See [`ReportedInterface::all_prefixes`].
+    pub(crate) fn all_prefixes(&self, nic: &Interface) -> Vec<Prefix> {
+        let reported = self.report.interfaces.iter().filter(|own| own.name == nic.name);
+        nic.prefixes.iter().chain(reported.flat_map(|own| &own.on_link_prefixes)).copied().collect()
+    }
+
     /// The vips for pod failover and for the checks of paths.
     pub(crate) fn vips_with_rules(&self) -> Vec<Vip<'_>> {
         if self.waits_for_openelb() {

@@ -245,7 +245,7 @@ impl Failure<'_> {
         }
 
         if let Some((report, interface)) = self.owner()
-            && !is_on_link(&interface.prefixes, self.vip())
+            && !is_on_link(interface.all_prefixes(), self.vip())
             && !self.eip().is_some_and(|eip| eip.names_network_of(self.vip()))
         {
             return Some(format!(
@@ -309,7 +309,8 @@ impl Failure<'_> {
             let mut paths = Vec::new();
             for peer in report.bgp.established.keys().filter(|peer| eip.routes.allows(peer)) {
                 let router = report.bgp.sessions.get(peer)?.neighbor.as_ref()?.parse().ok()?;
-                let interface = report.interfaces.iter().find(|interface| is_on_link(&interface.prefixes, router))?;
+                let interface =
+                    report.interfaces.iter().find(|interface| is_on_link(interface.all_prefixes(), router))?;
                 paths.push((interface, other_default_interface(report, interface, vip)?));
             }
             let (interface, other) = paths.first()?;

@@ -220,9 +220,7 @@ fn reports_of_others<'a>(inputs: &RuleInputs<'a>) -> impl Iterator<Item = &'a Sp
 
 /// The other nodes with an address in a subnet of this interface.
 fn members_on<'a>(nic: &Interface, family: IpFamily, inputs: &RuleInputs<'a>) -> Members<'a> {
-    let reported = inputs.report.interfaces.iter().filter(|own| own.name == nic.name);
-    let prefixes: Vec<Prefix> =
-        nic.prefixes.iter().chain(reported.flat_map(|own| &own.on_link_prefixes)).copied().collect();
+    let prefixes = inputs.all_prefixes(nic);
     let mut members = Members::new();
     for report in reports_of_others(inputs) {
         let Some(node) = inputs.snapshot.nodes.get(&report.node) else { continue };

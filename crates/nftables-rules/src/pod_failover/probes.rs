@@ -242,7 +242,7 @@ fn target(
     node: &Node,
     lost: &BTreeMap<InterfaceName, LostHellos>,
 ) -> Option<Target> {
-    let on_link = external.iter().filter_map(|nic| Some((*nic, internal_ip_on(nic, node)?)));
+    let on_link = external.iter().filter_map(|nic| Some((*nic, internal_ip_on(nic, node, inputs)?)));
     // Of two interfaces on one subnet, only one has hellos.
     let (nic, address) = on_link.min_by_key(|(nic, _)| !inputs.heard.contains_key(&nic.name))?;
     if !lost.contains_key(&nic.name) && inputs.heard.get(&nic.name).is_some_and(|heard| heard.contains(&node.name)) {
@@ -256,9 +256,9 @@ fn target(
 
     // Each speaker takes the next node by name, so that no node must answer all of them.
     let mut next_nodes = later.chain(earlier.clone()).filter_map(|other| inputs.snapshot.nodes.get(*other));
-    let next_node = next_nodes.find_map(|other| internal_ip_on(nic, other));
+    let next_node = next_nodes.find_map(|other| internal_ip_on(nic, other, inputs));
     let mut gateways = inputs.report.gateways.iter().copied().chain(inputs.snapshot.layer2_gateways());
-    let gateway = gateways.find(|gateway| is_on_link(&nic.prefixes, *gateway));
+    let gateway = gateways.find(|gateway| is_on_link(&inputs.all_prefixes(nic), *gateway));
 
     let mac = lost.get(&nic.name).and_then(|hellos| hellos.mac);
     Some(Target {
@@ -290,6 +290,7 @@ fn macs_of_others(
     takers.flat_map(|report| &report.macs).copied().filter(|one| !is_own(one)).collect()
 }
 
-fn internal_ip_on(nic: &Interface, node: &Node) -> Option<IpAddr> {
-    node.addresses.iter().copied().find(|address| !nic.no_arp && is_on_link(&nic.prefixes, *address))
+fn internal_ip_on(nic: &Interface, node: &Node, inputs: &RuleInputs<'_>) -> Option<IpAddr> {
+    let prefixes = inputs.all_prefixes(nic);
+    node.addresses.iter().copied().find(|address| !nic.no_arp && is_on_link(&prefixes, *address))
 }

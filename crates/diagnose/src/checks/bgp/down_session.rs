@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{Asn, Distance, Neighbor, Peering, Reason, SessionError, Severity, Snapshot, SpeakerReport};
+use ironlb_model::{
+    Asn, Distance, Neighbor, Peering, Reason, ReportedInterface, SessionError, Severity, Snapshot, SpeakerReport,
+};
 
 use crate::finding::SessionDetails;
 
@@ -229,6 +231,6 @@ impl DownSession<'_> {
 /// True if the peer is not on one of the node's links.
 pub(super) fn is_behind_router(report: &SpeakerReport, peering: &Peering) -> bool {
     let Neighbor::Address(router) = peering.neighbor else { return false };
-    let mut subnets = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
+    let mut subnets = report.interfaces.iter().flat_map(ReportedInterface::all_prefixes);
     !(router.is_loopback() || report.gateways.contains(&router) || subnets.any(|subnet| subnet.contains(&router)))
 }

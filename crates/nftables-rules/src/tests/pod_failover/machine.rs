@@ -187,3 +187,15 @@ fn an_internal_ip_on_another_node_does_not_show_that_its_node_is_alive() {
         }
     }
 }
+
+#[test]
+fn dead_node_is_avoided_if_only_an_on_link_route_defines_the_subnet() {
+    let mut failure = Failure::new(3);
+    let eth0 = failure.node.view.interfaces.by_name.get_mut(&"eth0".into()).unwrap();
+    let subnet = std::mem::replace(&mut eth0.prefixes, vec![node_address(0).into()]);
+    assert_eq!(failure.after(1000), None);
+
+    failure.node.view.on_link_prefixes.insert("eth0".into(), subnet);
+
+    assert_eq!(failure.after(1000), Some(Short));
+}
