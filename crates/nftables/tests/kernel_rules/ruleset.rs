@@ -13,7 +13,7 @@ const HEAD: &str = "\
 # The output of `nft list ruleset` on the node 10.0.0.1, without the tables of kube-proxy. A test compares this file with the kernel.
 # Three nodes serve the address 10.0.9.1 with TCP port 80, and the next one is 10.0.0.2. The Eip has the gateway 10.0.0.9.
 # The first table exists only while a node is dead. Here that node has the pod 10.0.1.3.
-# The second one exists only for a Service whose source ranges lack this IP family. Here that Service has UDP port 53.
+# The second one exists only for a Service whose source ranges lack this IP family. Here that Service has UDP port 123.
 # pod-failover.md, connections.md and return-path.md explain the rules. On a real node, each table name ends with the ID of the speaker.
 ";
 

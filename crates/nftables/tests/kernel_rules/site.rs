@@ -159,7 +159,7 @@ impl Site {
             rejected: Some(Rejected { open_ports, drops_returned: true, ..Rejected::default() }),
             closed: Some(Closed {
                 interfaces: [LAN_INDEX].into(),
-                ports: vec![(vip, Port { transport: Transport::Udp, number: 53 })],
+                ports: vec![(vip, Port { transport: Transport::Udp, number: 123 })],
                 addresses: vec![],
             }),
             replies: Some(Replies { paths: vec![path], nodes: [next].into(), numbers: RoutingNumbers::DEFAULT }),
