@@ -268,7 +268,7 @@ impl RefusalCause {
                 // In a cluster that lists IPv6 first, a plain Service has only that family.
                 FamilyPolicy::SingleStack => "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack",
                 FamilyPolicy::PreferDualStack | FamilyPolicy::RequireDualStack => {
-                    "; ironlb uses only the Eips that are named or that select the Service, so name one for each family"
+                    "; an Eip that the Service names or that selects it rules out others, so name one for each family"
                 }
             });
         }
