@@ -28,7 +28,8 @@ pub struct Probe {
 pub enum ProbeKind {
     /// For a vip. It has no source.
     Vip,
-    /// For an IPv4 vip that another host may use. It has a source if the interface is in the vip's subnet.
+    /// For an IPv4 vip that another host may use. It has a source if the interface is in the vip's subnet, or has only
+    /// a /32.
     NewVip,
     /// For a vip whose answer check got no answer. It has any address of the interface as its source.
     UnansweredVip,
@@ -61,6 +62,8 @@ impl ProbeKind {
             Self::Vip => None,
             Self::UnansweredVip | Self::NodeSearch => link_local.or(in_subnet).or(any),
             Self::Node if address.is_ipv4() => None,
+            // An interface with only a /32 reaches its LAN by an on-link route.
+            Self::NewVip if !own.iter().any(is_subnet) => any,
             Self::Node | Self::Link | Self::NewVip => link_local.or(in_subnet),
             Self::Resolution => in_subnet.or(link_local).or(any),
         }
@@ -150,6 +153,8 @@ mod tests {
             Row { kind: NodeSearch, own: &["fe80::1/64"], target: "10.0.1.9", source: None },
             Row { kind: NewVip, own: all, target: "10.0.1.9", source: Some("10.0.1.1") },
             Row { kind: NewVip, own: all, target: "192.0.2.9", source: None },
+            Row { kind: NewVip, own: &["10.0.0.1/32"], target: "10.0.0.9", source: Some("10.0.0.1") },
+            Row { kind: NewVip, own: &[], target: "10.0.0.9", source: None },
             Row { kind: Link, own: all, target: "10.0.1.9", source: Some("10.0.1.1") },
             Row { kind: Link, own: all, target: "192.0.2.9", source: None },
             Row { kind: Link, own: all, target: "fd00::9", source: Some("fe80::1") },

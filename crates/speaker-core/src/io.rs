@@ -97,8 +97,8 @@ pub enum Input<'a> {
         /// True if that speaker has stopped in this moment. Otherwise the claims are from the state directory.
         is_handed_over: bool,
     },
-    /// True if the Speaker object of this node is valid, and shows advertised routes. Until this speaker has the lock,
-    /// pass it before each [`Input::Snapshot`].
+    /// True if the Speaker object of this node is valid, and shows routes that are advertised, or that only wait for
+    /// their router to return. Until this speaker has the lock, pass it before each [`Input::Snapshot`].
     ReportShowsRoutes(bool),
     /// Another speaker of this node asks for the lock.
     LockAsked,

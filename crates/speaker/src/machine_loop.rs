@@ -13,7 +13,7 @@ use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::watch::kind::OwnStatus;
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_membership::{ClaimCause, Notice};
-use ironlb_model::{Carrier, HelloKey, InterfaceName, NodeName, Timestamp};
+use ironlb_model::{Carrier, HelloKey, InterfaceName, NodeName, Reason, Timestamp};
 use ironlb_speaker_core::{Event, HandOver, Input, Output, Speaker};
 use ironlb_telemetry::{Gate, Pings};
 use tokio::sync::{mpsc, watch};
@@ -76,6 +76,8 @@ struct Loop {
     context: Context,
     lans: Lans,
     lock: Lock,
+    /// The last value of [`Input::ReportShowsRoutes`].
+    has_seen_routes: bool,
     /// For the log.
     answered: BTreeSet<IpAddr>,
     /// For the metrics: the vips that this node took over and has not announced yet, and since when they had no owner.
@@ -86,7 +88,14 @@ struct Loop {
 pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
     let mut interfaces = context.layer2.interfaces();
     let lans = Lans::new(interfaces.clone());
-    let mut this = Loop { context, lans, lock: Lock::None, answered: BTreeSet::new(), taken_over: BTreeMap::new() };
+    let mut this = Loop {
+        context,
+        lans,
+        lock: Lock::None,
+        has_seen_routes: false,
+        answered: BTreeSet::new(),
+        taken_over: BTreeMap::new(),
+    };
     this.handle_input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
     this.handle_input(Input::Keys(&HelloKey::parse_all(&this.read_state_file(KEYS))));
 
@@ -133,7 +142,8 @@ impl Loop {
         // A snapshot has only the summaries, which do not show routes.
         if matches!((&input, &self.lock), (Input::Snapshot(_), Lock::Taking(_))) {
             let status = self.context.stores.speakers.own_status(&self.context.node);
-            self.handle_input(Input::ReportShowsRoutes(status.is_some_and(|status| shows_routes(&status))));
+            self.has_seen_routes = status.is_some_and(|status| shows_routes(&status, self.has_seen_routes));
+            self.handle_input(Input::ReportShowsRoutes(self.has_seen_routes));
         }
         self.handle_input(input);
     }
@@ -317,16 +327,21 @@ impl Loop {
             Event::WaitsForPolicy(config_map) => warn!(
                 config_map,
                 "the BGP policy is invalid or missing, so this speaker would withdraw all routes; not replacing the \
-                 older speaker on this node until you correct the policy (see kubectl describe bgpconf default)"
+                 older speaker on this node until you correct the policy (see kubectl describe bgpconf default); if \
+                 that speaker stops first, this node advertises nothing"
             ),
         }
     }
 }
 
-/// See [`Input::ReportShowsRoutes`].
-fn shows_routes(status: &OwnStatus) -> bool {
+/// See [`Input::ReportShowsRoutes`]. Routes that the report `had` before still count while only their session is down.
+/// Otherwise one restart of the router would let the rollout replace all speakers.
+fn shows_routes(status: &OwnStatus, had: bool) -> bool {
     let OwnStatus::Speaker(status) = status else { return false };
-    status.ready == Some(true) && status.bgp.as_ref().is_some_and(|bgp| bgp.advertised_count > Some(0))
+    let advertises = status.bgp.as_ref().is_some_and(|bgp| bgp.advertised_count > Some(0));
+    let awaits_router =
+        status.withheld.iter().flatten().any(|vip| vip.reason.as_deref() == Some(Reason::BgpSessionDown.name()));
+    status.ready == Some(true) && (advertises || (had && awaits_router))
 }
 
 fn log_notice(interface: &InterfaceName, notice: &Notice) {
@@ -395,7 +410,17 @@ mod tests {
             let bgp = Some(SpeakerBgp { advertised_count, ..SpeakerBgp::default() });
             let status = SpeakerStatus { ready: Some(ready), bgp, ..SpeakerStatus::default() };
 
-            assert_eq!(shows_routes(&OwnStatus::Speaker(status.into())), expected, "{name}");
+            assert_eq!(shows_routes(&OwnStatus::Speaker(status.into()), true), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn routes_count_while_the_router_restarts_only_if_the_report_had_them() {
+        let withheld = serde_json::json!([{"vip": "192.0.2.1", "reason": "BgpSessionDown", "message": ""}]);
+        let status = serde_json::json!({"ready": true, "bgp": {"advertisedCount": 0}, "withheld": withheld});
+        let status = OwnStatus::Speaker(serde_json::from_value::<SpeakerStatus>(status).unwrap().into());
+
+        assert!(shows_routes(&status, true));
+        assert!(!shows_routes(&status, false));
     }
 }

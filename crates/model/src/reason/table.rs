@@ -352,7 +352,8 @@ reasons! {
              so that ironlb can detect when it changes.",
             "";
         EipAnnotation: Info, "The condition `ironlb.io/RequestedEip` records the Eips that the Service named when it \
-             got its addresses, so that ironlb can detect a change after `kubectl replace`.",
+             got its addresses, so that ironlb can detect a change after `kubectl replace`. It is empty if the Service \
+             named none.",
             "";
         CopiedFromEip: Info, "The condition `ironlb.io/RouteRestrictions` records whether an address is hidden, not \
              announced yet, restored, not served or in no Eip. It also has the peers and communities of the Eip, so \
