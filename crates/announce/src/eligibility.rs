@@ -402,7 +402,8 @@ struct EipRules<'a> {
     with_off_subnet: NodeSet,
     /// For each subnet of those interfaces: the nodes that have it.
     lans: BTreeMap<Prefix, NodeSet>,
-    /// The same for the subnets that only an on-link route defines. Only a cordon may use them.
+    /// For each subnet that only an on-link route defines: the nodes that have it. These subnets matter only when a
+    /// cordoned node hands over its vips.
     on_link: BTreeMap<Prefix, NodeSet>,
     /// For each subnet of an interface that the Eip allows: the nodes that have it.
     subnets: BTreeMap<Prefix, NodeSet>,

@@ -78,7 +78,8 @@ fn request_ignored(record: &Record) -> Option<Condition> {
     Some(condition(REQUEST_IGNORED, ConditionStatus::True, Reason::RequestIgnored.name(), message))
 }
 
-/// This condition shows a change of the named Eips after `kubectl replace`.
+/// Records which Eips the Service requested. Unlike the annotation with the record, a condition survives
+/// `kubectl replace`.
 fn requested_eip(service: &Service, verdict: &Verdict) -> Option<Condition> {
     // The usual constructor escapes and cuts a message, which would then differ from the unchanged annotation.
     Some(Condition {

@@ -103,14 +103,14 @@ impl Netlink {
         Ok((route.header.kind == RouteType::Unicast && !names.is_empty()).then_some(names))
     }
 
-    /// An address of this node, with the length of the narrowest route that contains it and other addresses. Only the
-    /// routes of the main table count that use this interface without a gateway, and no default route.
+    /// Returns `own` with the prefix length of the most specific on-link route that contains it. An on-link route is in
+    /// the main table and uses this interface without a gateway. Host routes and default routes do not count.
     ///
     /// # Errors
     /// [`RouteError::Netlink`]: the kernel does not answer.
     pub async fn on_link_prefix(&self, own: IpAddr, interface: u32) -> Result<Option<Prefix>, RouteError> {
-        // A table can have a million routes, and the route to `own` is the local one. So this looks up one other
-        // address of each prefix that contains `own`, from the narrowest to the widest.
+        // A dump can return a million routes, and a lookup of `own` returns its local route. So look up another address
+        // in each prefix that contains `own`, from the longest prefix to the shortest.
         for bit in 0..Prefix::from(own).max_prefix_len() - 1 {
             let other = match own {
                 IpAddr::V4(own) => Ipv4Addr::from(own.to_bits() ^ (1 << bit)).into(),

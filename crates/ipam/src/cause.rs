@@ -268,7 +268,7 @@ impl RefusalCause {
                 // In a cluster that lists IPv6 first, a plain Service has only that family.
                 FamilyPolicy::SingleStack => "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack",
                 FamilyPolicy::PreferDualStack | FamilyPolicy::RequireDualStack => {
-                    "; an Eip that the Service names or that selects it rules out others, so name one for each family"
+                    "; a Service that names an Eip or is bound to one uses no other, so name an Eip for each family"
                 }
             });
         }

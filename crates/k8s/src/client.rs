@@ -297,7 +297,7 @@ fn new_client(
 
     let stack = ServiceBuilder::new()
         .layer(config.base_uri_layer())
-        // A request can run the exec plugin again.
+        // A request can run the exec plugin again, and its error can contain a token.
         .map_err(|error: BoxError| redact::message(&*error).map_or(error, BoxError::from))
         .option_layer(auth)
         .layer(config.extra_headers_layer()?)

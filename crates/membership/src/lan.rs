@@ -332,8 +332,8 @@ impl Lan {
         self.own_link.quality(&self.members)
     }
 
-    /// The vips that should leave this node because a flood to another of its vips fills the link. The hellos call
-    /// that link only doubtful, so that the flooded vip stays.
+    /// The vips that should leave this node because a flood to another of its vips fills the link. The hellos report
+    /// that link as doubtful and not as lossy, so that the flooded vip stays.
     pub fn crowded_out(&self) -> impl Iterator<Item = IpAddr> {
         let flooded = self.own_link.flooded_vips(&self.members);
         flooded.into_iter().flat_map(|flooded| self.owners.own().filter(|vip| !flooded.contains(vip)))
@@ -405,7 +405,11 @@ impl Lan {
             self.run_answer_check();
         }
 
-        while let Some(probes) = Some(self.prober.take_probes()).filter(|probes| !probes.is_empty()) {
+        loop {
+            let probes = self.prober.take_probes();
+            if probes.is_empty() {
+                break;
+            }
             self.outputs.push_back(Output::Probe(probes));
         }
         if self.link.is_up {

@@ -36,7 +36,7 @@ pub enum ProbeKind {
     /// For a node that may be dead, by unicast. It has a source only in IPv6: without one, a node that is just testing
     /// its address would find a conflict and give the address up (RFC 4862 section 5.4.3).
     Node,
-    /// For a node, by broadcast. It has any address of the interface as its source.
+    /// For a node that sends no hellos, by unicast or broadcast. It has any address of the interface as its source.
     NodeSearch,
     /// For a gateway, or a host of the link test. In IPv4, it has a source if the interface is in the host's subnet.
     Link,

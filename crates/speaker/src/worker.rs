@@ -174,7 +174,8 @@ impl Worker {
         let targets = snapshot.as_deref().map(|snapshot| ironlb_announce::can_reach_targets(snapshot, last_step));
         self.routes.refresh(targets.unwrap_or_default(), now).await;
         self.aggregates.refresh(now).await;
-        // The first rules need these routes, or an upgrade would take this node out of the rings.
+        // Without the on-link routes, the first report and rules of a new speaker would leave this node out of connection
+        // draining.
         if std::mem::replace(&mut self.snapshot, snapshot.clone()).is_none() {
             self.look_up_on_link_prefixes().await;
         }

@@ -14,7 +14,7 @@ use crate::service::{ServiceState, incomplete_source_ranges, private_class_advic
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
-    // Also those of other load balancers, because a hand-over changes who reaches them.
+    // This includes the Services of other load balancers, because a migration changes which clients can reach them.
     for service in snapshot.services.values().filter(|service| service.is_load_balancer) {
         if let Some(message) = incomplete_source_ranges(service, service.was_served()) {
             found.add(Reason::SourceRangesIncomplete, ObjectRef::Service(service.id.clone()), message);
