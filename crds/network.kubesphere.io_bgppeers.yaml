@@ -385,7 +385,7 @@ spec:
                   config:
                     description: >-
                       The timer values. Each is a string with a whole number of seconds, such as
-                      `"9"`.
+                      `"9"`, `"9s"` or `"1m30s"`.
                     properties:
                       connectRetry:
                         description: "The time between connection attempts, in seconds. Default: `\"5\"`."
@@ -1069,7 +1069,7 @@ spec:
                   config:
                     description: >-
                       The timer values. Each is a string with a whole number of seconds, such as
-                      `"9"`.
+                      `"9"`, `"9s"` or `"1m30s"`.
                     properties:
                       connectRetry:
                         description: "The time between connection attempts, in seconds. Default: `\"5\"`."

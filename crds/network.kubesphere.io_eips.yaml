@@ -49,16 +49,18 @@ spec:
             properties:
               address:
                 description: |-
-                  The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a comma-separated list of
-                  these. You can change this field: Services keep their addresses.
+                  The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a list of these,
+                  separated by commas or line breaks. You can change this field: Services keep their addresses.
                 maxLength: 4096
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid eip address format: spec.address must be an address (192.0.2.10), a CIDR (192.0.2.0/24), a range (192.0.2.10-192.0.2.20), or a comma-separated list of these"
+                  messageExpression: "'invalid eip address format: spec.address must be an address (192.0.2.10), a CIDR (192.0.2.0/24), a range (192.0.2.10-192.0.2.20), or a comma-separated list of these; the entry \"%s\" is invalid'.format([self.replace(',\\n', ',').replace('\\n', ',').split(',', 512).map(p, !(p.trim() == '' || isCIDR(p.trim()) || p.split('-', 2).all(q, isIP(q.trim()))), p.trim())[0]])"
                   optionalOldSelf: true
                   rule: >-
-                    (oldSelf.hasValue() && oldSelf.value() == self) || (self.split(',', 512).all(p,
-                    isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim()))))
+                    (oldSelf.hasValue() && oldSelf.value() == self) || (self.matches('[^,\\s]') &&
+                    self.replace(',\n', ',').replace('\n', ',').split(',', 512).all(p, p.trim() == ''
+                    || isCIDR(p.trim()) || p.split('-', 2).all(q, isIP(q.trim()))))
               allowNodeAddresses:
                 description: |-
                   If true, a Service can get the address of a node, provided that `address` lists it individually and not only in
@@ -323,8 +325,8 @@ spec:
                 items:
                   maxLength: 4096
                   pattern: >-
-                    ^ *((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
-                    *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
+                    ^[\s,]*((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
+                    *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?)\s*([,\n][\s,]*|$))+$
                   type: string
                 maxItems: 10000
                 type: array
@@ -563,8 +565,8 @@ spec:
                       description: The reserved addresses, in the format of the Eip's `address`.
                       maxLength: 4096
                       pattern: >-
-                        ^ *((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
-                        *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
+                        ^[\s,]*((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
+                        *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?)\s*([,\n][\s,]*|$))+$
                       type: string
                     name:
                       description: The name of the Service. Set either `name` or `serviceSelector`.
@@ -854,16 +856,18 @@ spec:
             properties:
               address:
                 description: |-
-                  The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a comma-separated list of
-                  these. You can change this field: Services keep their addresses.
+                  The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a list of these,
+                  separated by commas or line breaks. You can change this field: Services keep their addresses.
                 maxLength: 4096
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid eip address format: spec.address must be an address (192.0.2.10), a CIDR (192.0.2.0/24), a range (192.0.2.10-192.0.2.20), or a comma-separated list of these"
+                  messageExpression: "'invalid eip address format: spec.address must be an address (192.0.2.10), a CIDR (192.0.2.0/24), a range (192.0.2.10-192.0.2.20), or a comma-separated list of these; the entry \"%s\" is invalid'.format([self.replace(',\\n', ',').replace('\\n', ',').split(',', 512).map(p, !(p.trim() == '' || isCIDR(p.trim()) || p.split('-', 2).all(q, isIP(q.trim()))), p.trim())[0]])"
                   optionalOldSelf: true
                   rule: >-
-                    (oldSelf.hasValue() && oldSelf.value() == self) || (self.split(',', 512).all(p,
-                    isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim()))))
+                    (oldSelf.hasValue() && oldSelf.value() == self) || (self.matches('[^,\\s]') &&
+                    self.replace(',\n', ',').replace('\n', ',').split(',', 512).all(p, p.trim() == ''
+                    || isCIDR(p.trim()) || p.split('-', 2).all(q, isIP(q.trim()))))
               allowNodeAddresses:
                 description: |-
                   If true, a Service can get the address of a node, provided that `address` lists it individually and not only in
@@ -1128,8 +1132,8 @@ spec:
                 items:
                   maxLength: 4096
                   pattern: >-
-                    ^ *((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
-                    *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
+                    ^[\s,]*((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
+                    *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?)\s*([,\n][\s,]*|$))+$
                   type: string
                 maxItems: 10000
                 type: array
@@ -1368,8 +1372,8 @@ spec:
                       description: The reserved addresses, in the format of the Eip's `address`.
                       maxLength: 4096
                       pattern: >-
-                        ^ *((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
-                        *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
+                        ^[\s,]*((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
+                        *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?)\s*([,\n][\s,]*|$))+$
                       type: string
                     name:
                       description: The name of the Service. Set either `name` or `serviceSelector`.

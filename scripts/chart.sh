@@ -169,6 +169,10 @@ has 0 custom_t ironlb.yaml
 
 # Without an image, Helm must stop with an error that says what to do.
 refuses '--set image.repository=' render --set image.repository=
+for tagged in ironlb:1 localhost/ironlb:1 registry:5000/a/ironlb:1 registry/ironlb@sha256:0123; do
+    refuses 'to image.tag' render --set "image.repository=$tagged"
+done
+render --set image.repository=registry:5000/ironlb >/dev/null
 
 # The schema must refuse values that are misspelt or out of range.
 for wrong in controler.replicas=1 'speaker.passwordSecrets={A/b}' serviceSelection=some speaker.helloMultiplier=2 image.pullPolicy=Sometimes \

@@ -3,6 +3,10 @@
 {{- if not .Values.image.repository }}
 {{- fail (include "ironlb.noImage" .) }}
 {{- end }}
+{{- /* A colon before the last slash belongs to the port of a registry. */}}
+{{- if regexMatch ":[^/]*$" .Values.image.repository }}
+{{- fail "image.repository must be only the name of the image: move its tag to image.tag, and its digest to image.digest" }}
+{{- end }}
 {{- .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end }}
 

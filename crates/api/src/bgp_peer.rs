@@ -168,7 +168,7 @@ pub struct TtlSecurity {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Timers {
-    /// The timer values. Each is a string with a whole number of seconds, such as `"9"`.
+    /// The timer values. Each is a string with a whole number of seconds, such as `"9"`, `"9s"` or `"1m30s"`.
     pub config: Option<TimersConfig>,
 }
 

@@ -49,8 +49,8 @@ pub enum Protocol {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EipSpec {
-    /// The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a comma-separated list of
-    /// these. You can change this field: Services keep their addresses.
+    /// The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a list of these,
+    /// separated by commas or line breaks. You can change this field: Services keep their addresses.
     #[schemars(length(max = MAX_ADDRESS_CHARACTERS))]
     pub address: String,
     /// How the addresses are announced: by BGP (`bgp`), or by ARP and NDP (`layer2`). `vip` is treated as `layer2`.

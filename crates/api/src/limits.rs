@@ -37,7 +37,7 @@ pub(crate) fn address() -> String {
 pub(crate) fn address_list() -> String {
     let ipv4 = format!(r"{IPV4}(/(3[0-2]|[12]?\d)| *- *{IPV4})?");
     let ipv6 = format!(r"{IPV6}(/(12[0-8]|1[01]\d|\d?\d)| *- *{IPV6})?");
-    format!(r"^ *(({ipv4}|{ipv6}) *(, *\b|$))+$")
+    format!(r"^[\s,]*(({ipv4}|{ipv6})\s*([,\n][\s,]*|$))+$")
 }
 
 pub(crate) fn community() -> String {

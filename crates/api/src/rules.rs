@@ -30,6 +30,8 @@ pub struct CrdRule {
     pub rule: &'static str,
     /// The message for the user.
     pub message: &'static str,
+    /// An expression for the wrong entry of a list. The message then names the entry, unless the expression fails.
+    pub wrong_entry: Option<&'static str>,
     /// The field that the message names, below `path`.
     pub field: Option<&'static str>,
 }
@@ -43,6 +45,10 @@ impl CrdRule {
             rule: format!("(oldSelf.hasValue() && oldSelf.value() == self) || ({})", self.rule),
             optional_old_self: Some(true),
             message: Some(self.message.to_owned()),
+            // Unlike `+`, `format` has a cost that does not depend on the length of the entry, which is unknown.
+            message_expression: self
+                .wrong_entry
+                .map(|entry| format!(r#"'{}; the entry "%s" is invalid'.format([{entry}])"#, self.message)),
             field_path: self.field.map(str::to_owned),
             ..ValidationRule::default()
         }
@@ -55,20 +61,35 @@ pub const MAX_ADDRESS_CHARACTERS: usize = 4096;
 /// The highest number of parts in `spec.address`. This many of the shortest IPv4 addresses fit into 4096 characters.
 pub const MAX_ADDRESS_PARTS: usize = 512;
 
+/// The parts of `spec.address`. A comma at the end of a line adds no empty part, which would count toward the limit.
+macro_rules! address_parts {
+    () => {
+        r"self.replace(',\n', ',').replace('\n', ',').split(',', 512)"
+    };
+}
+
+/// True if the part `p` is empty, a CIDR, an address or a range.
+macro_rules! is_valid_part {
+    () => {
+        "p.trim() == '' || isCIDR(p.trim()) || p.split('-', 2).all(q, isIP(q.trim()))"
+    };
+}
+
 /// Every rule.
 ///
 /// `address`: `split` has a limit, or the API server would estimate one part for each character. [`MAX_ADDRESS_PARTS`]
-/// need about 0.75 of the cost budget (measured on 1.36: 650 parts pass, 700 do not). The rule allows blanks around
-/// commas and dashes, although OpenELB refuses them. The rule does not check the order and the family of the ends of a
-/// range, because CEL cannot order IPv6 addresses.
+/// need about 0.85 of the message's cost budget (measured on 1.34: 600 parts pass, 650 do not). The rule allows blanks
+/// around commas and dashes, although OpenELB refuses them. The rule does not check the order and the family of the
+/// ends of a range, because CEL cannot order IPv6 addresses.
 pub const RULES: &[CrdRule] = &[
     CrdRule {
         kind: "Eip",
         path: &["spec", "address"],
         versions: Versions::All,
-        rule: "self.split(',', 512).all(p, isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim())))",
+        rule: concat!(r"self.matches('[^,\\s]') && ", address_parts!(), ".all(p, ", is_valid_part!(), ")"),
         message: "invalid eip address format: spec.address must be an address (192.0.2.10), a CIDR (192.0.2.0/24), \
                   a range (192.0.2.10-192.0.2.20), or a comma-separated list of these",
+        wrong_entry: Some(concat!(address_parts!(), ".map(p, !(", is_valid_part!(), "), p.trim())[0]")),
         field: None,
     },
     CrdRule {
@@ -81,6 +102,7 @@ pub const RULES: &[CrdRule] = &[
                : self.interface.matches('^[^:/\\\\s]+$'))",
         message: "invalid interface: spec.interface must be the name of a network interface (eth0), or \
                   can_reach:<address> (can_reach:192.0.2.1) for the interface of the route to that address",
+        wrong_entry: None,
         field: Some(".interface"),
     },
     CrdRule {
@@ -90,6 +112,7 @@ pub const RULES: &[CrdRule] = &[
         rule: "self == '' || (isIP(self) && ip(self).family() == 4)",
         message: "invalid router ID: spec.routerId must be an IPv4 address such as 192.0.2.1, or empty to use each \
                   node's own address",
+        wrong_entry: None,
         field: None,
     },
     CrdRule {
@@ -100,6 +123,7 @@ pub const RULES: &[CrdRule] = &[
                && self.split('%', 2)[1].matches('^[^%/\\\\s]+$'))",
         message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address \
                   (192.0.2.1, 2001:db8::1); for a link-local address, also set spec.conf.neighborInterface",
+        wrong_entry: None,
         field: None,
     },
 ];

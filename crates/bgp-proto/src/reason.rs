@@ -78,6 +78,19 @@ pub enum DownReason {
 }
 
 impl DownReason {
+    /// False if this node ended the session because of its settings, or if the peer kept the other connection of a
+    /// collision.
+    #[must_use]
+    pub fn is_failure(&self) -> bool {
+        match self {
+            Self::Stopped(_) | Self::Reconfigured | Self::Collision => false,
+            Self::NotificationReceived(notification) => {
+                (notification.code, notification.subcode) != (error::CEASE, cease::COLLISION_RESOLUTION)
+            }
+            _ => true,
+        }
+    }
+
     /// True if the router has another session with this node, for example with a load balancer that ironlb replaces.
     /// That session may end at any time, so ironlb never waits longer than `connect_retry`.
     pub(crate) fn is_other_session(&self) -> bool {

@@ -4,10 +4,11 @@ use anyhow::anyhow;
 use ironlb_api::{SpeakerSession, SpeakerStatus};
 use ironlb_k8s::read_once::{SpeakerStatuses, speaker_statuses};
 use ironlb_model::NodeName;
+use ironlb_model::well_known::PLANNED_END;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::cluster::Kubeconfig;
+use crate::cluster::Connection;
 use crate::output::{Output, Screen};
 use crate::table::Table;
 use crate::tone::Tone;
@@ -26,12 +27,17 @@ pub(crate) struct Args {
     output: Output,
 
     #[command(flatten)]
-    cluster: Kubeconfig,
+    connection: Connection,
 }
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
-    let clients = args.cluster.connect().await?;
-    let statuses = speaker_statuses(&clients.ordinary).await.map_err(|missing| anyhow!("{missing}"))?;
+    let clients = args.connection.connect().await?;
+    let running = args.connection.settings(&clients.ordinary).await;
+    let statuses = speaker_statuses(&clients.ordinary, &running.trusted().own).await;
+    let statuses = statuses.map_err(|missing| anyhow!("API server {}: {missing}", clients.server))?;
+    if let Some(doubt) = running.doubt_about_reports(&clients.ordinary).await {
+        eprintln!("{doubt}");
+    }
     let now = Timestamp::now();
     Ok(args.output.print(|| text(&statuses, now), || json(&statuses, now))?)
 }
@@ -90,11 +96,12 @@ impl<'a> Session<'a> {
         Some(format!("BFD is {}; {why}", bfd.state.as_deref().unwrap_or(UNKNOWN)))
     }
 
-    /// Why the last session ended, if that was a short time ago. A session that flaps is established most of the time.
+    /// Why the last session ended, if it failed a short time ago. A session that flaps is established most of the time.
     pub(crate) fn recent_end(self, now: Timestamp) -> Option<String> {
         let session = self.current()?;
         let is_recent = now.as_second() - session.last_end_time.as_ref()?.0.as_second() < RECENT;
-        is_recent.then(|| format!("the last session ended: {}", session.last_end.as_deref().unwrap_or("unknown cause")))
+        let cause = session.last_end.as_deref().unwrap_or("unknown cause");
+        (is_recent && !cause.ends_with(PLANNED_END)).then(|| format!("the last session ended: {cause}"))
     }
 
     fn problem(self, now: Timestamp) -> Option<String> {

@@ -2,35 +2,84 @@
 
 use std::path::PathBuf;
 
+use anyhow::Context;
 use clap::Parser;
-use ironlb_k8s::read_once;
+use ironlb_k8s::client::WatchError;
+use ironlb_k8s::read_once::{self, ClusterView};
 use ironlb_k8s::{Clients, ClusterArgs, Selection, Source, TrustedNamespaces};
 use ironlb_model::well_known::USUAL_NAMESPACES;
-use ironlb_model::{Controller, Missing, ServiceSelection, Settings};
+use ironlb_model::{Controller, Missing, Part, ServiceSelection, Settings};
+use jiff::Timestamp;
 use kube::Client;
 
-/// Which cluster to read, and with which user.
+use crate::VERSION;
+use crate::output::Screen;
+
+/// Which cluster to read, and with which user. As in kubectl, these flags can also come before the command.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Kubeconfig {
     /// Path to the kubeconfig file. Defaults to KUBECONFIG, ~/.kube/config, or the pod's service account.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, global = true, value_name = "PATH")]
     kubeconfig: Option<PathBuf>,
 
     /// The kubeconfig context to use. Defaults to the current context.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, global = true, value_name = "NAME")]
     context: Option<String>,
 
     /// ironlb's namespace, needed only if you are not allowed to search for it. The command always covers the whole
     /// cluster.
-    #[arg(long, short, value_name = "NAMESPACE")]
+    #[arg(long, short, global = true, value_name = "NAMESPACE")]
     namespace: Option<String>,
 }
 
 impl Kubeconfig {
-    pub(crate) async fn connect(&self) -> anyhow::Result<Clients> {
+    /// Sends no request.
+    pub(crate) async fn clients(&self) -> anyhow::Result<Clients> {
         let source = Source { kubeconfig: self.kubeconfig.clone(), context: self.context.clone() };
         Ok(Clients::connect(&source).await?)
     }
+
+    pub(crate) fn has_context(&self) -> bool {
+        self.context.is_some()
+    }
+}
+
+/// The API server answers no request, so a command has nothing to show.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("cannot use the API server {server}: {error}")]
+pub(crate) struct Unreachable {
+    pub(crate) server: String,
+    pub(crate) error: String,
+}
+
+impl Unreachable {
+    /// Fails early, because each of the many requests of a command would wait for its own timeout.
+    pub(crate) async fn check(clients: &Clients, is_final: fn(&WatchError) -> bool) -> Result<(), Self> {
+        // It takes two failures, because one of several API servers may be down.
+        if clients.outage().await.as_ref().is_some_and(is_final)
+            && let Some(error) = clients.outage().await.filter(is_final)
+        {
+            return Err(Self { server: clients.server.clone(), error: error.to_string() });
+        }
+        Ok(())
+    }
+
+    /// Fails if the Services are `missing` for another reason than the user's permissions. An API server without etcd
+    /// passes [`Self::check`].
+    pub(crate) fn check_result(clients: &Clients, missing: &[Missing]) -> Result<(), Self> {
+        match missing.iter().find(|missing| missing.part == Part::Services && !missing.is_forbidden) {
+            Some(missing) => Err(Self { server: clients.server.clone(), error: missing.to_string() }),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The first line of `doctor` and `status`, which tells a later reader where and when the command ran.
+pub(crate) fn heading(clients: &Clients, now: Timestamp) -> Screen {
+    let server = &clients.server;
+    let cluster =
+        clients.context.as_ref().map_or(format!("Server {server}"), |name| format!("Context {name} ({server})"));
+    Screen::of(&format!("{cluster}, ironlb {VERSION}, {now:.0}"))
 }
 
 /// A cluster, and the settings that replace those of its controller.
@@ -60,6 +109,14 @@ pub(crate) struct Running {
 }
 
 impl Running {
+    /// A warning if the report of a stopped speaker may look current. Without a controller, only its Lease shows that.
+    pub(crate) async fn doubt_about_reports(&self, client: &Client) -> Option<&'static str> {
+        let has_controller = self.controller.as_ref().is_some_and(|controller| controller.ready > 0);
+        (!has_controller && read_once::leader(client, &self.trusted().own).await.is_err()).then_some(
+            "This may be out of date: no running controller was found, and the speakers' Leases cannot be read.",
+        )
+    }
+
     /// The namespaces in which the running controller looks for other load balancers, or else the defaults.
     pub(crate) fn trusted(&self) -> TrustedNamespaces {
         let controller = self.controller.as_ref();
@@ -77,8 +134,35 @@ impl Connection {
         self.cluster.namespace.as_deref()
     }
 
+    /// Sends no request.
+    pub(crate) async fn clients(&self) -> anyhow::Result<Clients> {
+        self.cluster.clients().await
+    }
+
+    /// Fails if the API server does not answer.
     pub(crate) async fn connect(&self) -> anyhow::Result<Clients> {
-        self.cluster.connect().await
+        let clients = self.clients().await?;
+        Unreachable::check(&clients, |_| true).await?;
+        Ok(clients)
+    }
+
+    /// For a user who may not list the Services of all namespaces, reads those of `--namespace` or of the context.
+    /// Returns that namespace.
+    pub(crate) async fn read_own_services(
+        &self,
+        client: &Client,
+        view: &mut ClusterView,
+    ) -> anyhow::Result<Option<String>> {
+        if view.missing.iter().all(|missing| missing.part != Part::Services) {
+            return Ok(None);
+        }
+        let namespace = self.namespace().unwrap_or(client.default_namespace());
+        read_once::read_services_in(client, namespace, &mut view.snapshot).await.with_context(|| {
+            format!(
+                "cannot list the Services of all namespaces, or those of namespace {namespace}; choose yours with -n"
+            )
+        })?;
+        Ok(Some(namespace.to_owned()))
     }
 
     /// The settings given on the command line, or else those of the running controller, or else the defaults.
@@ -159,7 +243,6 @@ fn parse_known_flags(arguments: &[String]) -> Option<ClusterArgs> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ironlb_model::Part;
 
     fn connection() -> Connection {
         let cluster = Kubeconfig { kubeconfig: None, context: None, namespace: None };

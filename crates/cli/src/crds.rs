@@ -1,22 +1,17 @@
 //! `ironlb crds`: the custom resource definitions.
 
-use std::path::PathBuf;
-
 use anyhow::Context;
 use ironlb_k8s::write::crds::apply_crds;
 use ironlb_k8s::write::objects::apply_objects;
-use ironlb_k8s::{Clients, Source};
 use kube::api::DynamicObject;
+
+use crate::cluster::Kubeconfig;
 
 /// Manage the custom resource definitions (CRDs).
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     /// Install or upgrade the CRDs, replacing OpenELB's. Newer CRDs in the cluster are kept.
-    Apply {
-        /// Path to the kubeconfig file. Defaults to KUBECONFIG, or the pod's service account.
-        #[arg(long, value_name = "PATH")]
-        kubeconfig: Option<PathBuf>,
-    },
+    Apply,
     /// Apply Eips and BGP objects. The chart's hook runs this command.
     #[command(hide = true)]
     ApplyObjects {
@@ -26,17 +21,16 @@ pub(crate) enum Command {
     },
 }
 
-pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
+pub(crate) async fn run(command: Command, cluster: &Kubeconfig) -> anyhow::Result<()> {
+    let clients = cluster.clients().await?;
     match command {
-        Command::Apply { kubeconfig } => {
-            let clients = Clients::connect(&Source { kubeconfig, context: None }).await?;
+        Command::Apply => {
             let server = &clients.server;
             apply_crds(&clients.ordinary, |line| println!("{line}"))
                 .await
                 .with_context(|| format!("cannot apply the custom resource definitions at {server}"))?;
         }
         Command::ApplyObjects { objects } => {
-            let clients = Clients::connect(&Source { kubeconfig: None, context: None }).await?;
             apply_objects(&clients.ordinary, &objects, |name| println!("{name}: applied"))
                 .await
                 .context("cannot apply the objects defined in the chart values")?;

@@ -11,15 +11,17 @@ use std::time::Duration;
 
 use ironlb_diagnose::ObjectFinding;
 use ironlb_k8s::Clients;
+use ironlb_k8s::client::WatchError;
 use ironlb_k8s::read_once::EndpointsOf;
 use ironlb_model::{ObjectRef, Reason, ServiceId};
+use jiff::Timestamp;
 
 use self::findings::Test;
-use crate::cluster::Connection;
+use crate::cluster::{Connection, Unreachable, heading};
 use crate::facts::ClusterFacts;
 use crate::output::Output;
 
-pub(crate) use self::findings::Findings;
+pub(crate) use self::findings::{Findings, NOT_KNOWN};
 
 /// Chosen: twice the timeout of a request. A silent API server costs minutes, and users would give up before.
 const NOTICE_AFTER: Duration = Duration::from_secs(8);
@@ -47,7 +49,7 @@ fn parse_service(text: &str) -> Result<ServiceId, &'static str> {
 }
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let clients = args.connection.connect().await?;
+    let clients = args.connection.clients().await?;
     let notify = || {
         let (server, seconds) = (&clients.server, NOTICE_AFTER.as_secs());
         eprintln!(
@@ -56,24 +58,18 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     };
     let findings = match notify_if_slow(read(&args.connection, &clients), notify).await {
         Ok(facts) => check_and_test(&args, &facts).await,
-        Err(unreachable) => Findings::with_test(vec![*unreachable], Test::WithoutApiServer),
+        Err(Unreachable { server, error }) => {
+            let finding = ObjectFinding::new(Reason::RequestFailed.name(), format!("API server {server}"), error);
+            Findings::with_test(vec![finding], Test::WithoutApiServer)
+        }
     };
-    args.output.print(|| findings.text(), || findings.json())?;
+    args.output.print(|| heading(&clients, Timestamp::now()).followed_by(findings.text()), || findings.json())?;
     Ok(findings.exit_code().into())
 }
 
-/// A finding if no connection opens. Each of the many requests for the other checks would wait for its own timeout.
-async fn check_api_server(clients: &Clients) -> Option<ObjectFinding> {
-    // It takes two failures, because one of several API servers may be down.
-    clients.connection_error().await?;
-    let error = clients.connection_error().await?;
-    Some(ObjectFinding::new(Reason::RequestFailed.name(), format!("API server {}", clients.server), error))
-}
-
-async fn read(connection: &Connection, clients: &Clients) -> Result<ClusterFacts, Box<ObjectFinding>> {
-    if let Some(unreachable) = check_api_server(clients).await {
-        return Err(Box::new(unreachable));
-    }
+async fn read(connection: &Connection, clients: &Clients) -> Result<ClusterFacts, Unreachable> {
+    // `doctor` waits for a slow API server, because its result may explain why the server is slow.
+    Unreachable::check(clients, |error| !matches!(error, WatchError::Timeout(_))).await?;
     Ok(ClusterFacts::read(connection, clients, EndpointsOf::All).await)
 }
 
@@ -121,7 +117,7 @@ pub(crate) fn examine(facts: &ClusterFacts) -> Findings {
     Findings::new(check_objects(facts))
 }
 
-fn check_objects(facts: &ClusterFacts) -> Vec<ObjectFinding> {
+pub(crate) fn check_objects(facts: &ClusterFacts) -> Vec<ObjectFinding> {
     let mut found = ironlb_diagnose::findings(&facts.snapshot, &facts.installation);
     found.extend(spread::findings(facts));
     found

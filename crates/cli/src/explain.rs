@@ -1,31 +1,36 @@
 //! `ironlb explain`: why a Service has its addresses, or none.
 
+mod json;
 mod next;
+mod shared;
 mod text;
 mod words;
 
 use std::net::IpAddr;
 
-use anyhow::bail;
-use ironlb_diagnose::{Explanation, explain_with};
+use anyhow::{Context, bail};
+use ironlb_diagnose::{Explanation, explain_with, explain_without_searches};
 use ironlb_k8s::read_once::{EndpointsOf, leader, read_cluster, read_speaker_set};
 use ironlb_model::{ExcludeLabel, Leader, Missing, Part, Pools, ServiceId, Snapshot};
 
-use crate::cluster::{Connection, Running};
-use crate::output::{Screen, print};
-use crate::tone::Tone;
+use crate::cluster::{Connection, Running, Unreachable};
+use crate::output::{Output, Screen};
 
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("namespace", |flag| flag.help(
-    "The Service's namespace. Defaults to the namespace of the kubeconfig context"
+    "The Service's namespace. Defaults to the namespace of the kubeconfig context, or to all namespaces for an address"
 )))]
 pub(crate) struct Args {
-    /// What to explain (service, svc or address), optionally with the name, as in svc/web.
-    #[arg(value_name = "TYPE[/NAME]")]
+    /// What to explain (service, svc or address), optionally with the name, as in svc/web. Or an IP address.
+    #[arg(value_name = "TYPE[/NAME]|IP")]
     kind: String,
 
     /// The Service, as NAME or as NAMESPACE/NAME, or the IP address.
     name: Option<String>,
+
+    /// The output format.
+    #[arg(long, short, value_enum, default_value = "text")]
+    output: Output,
 
     #[command(flatten)]
     connection: Connection,
@@ -57,16 +62,22 @@ impl Page<'_> {
 }
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
-    let clients = args.connection.connect().await?;
+    let clients = args.connection.clients().await?;
     let client = &clients.ordinary;
     let query = query(&args, client.default_namespace())?;
+    Unreachable::check(&clients, |_| true).await?;
     let endpoints = match &query {
         Query::Service(id) => EndpointsOf::One(id),
         Query::Address(_) => EndpointsOf::All,
     };
 
     let running = args.connection.settings(client).await;
-    let view = read_cluster(client, &running.settings, &running.trusted(), endpoints).await;
+    let mut view = read_cluster(client, &running.settings, &running.trusted(), endpoints).await;
+    Unreachable::check_result(&clients, &view.missing)?;
+    let mut namespace = args.connection.namespace().map(str::to_owned);
+    if let Query::Address(_) = query {
+        namespace = args.connection.read_own_services(client, &mut view).await?.or(namespace);
+    }
     let has_no_deployment = running.controller.is_none() && running.missing.is_none();
     let leader = if has_no_deployment { leader(client, &running.trusted().own).await.ok().flatten() } else { None };
     let missing: Vec<Missing> = view.missing.into_iter().chain(running.missing.clone()).collect();
@@ -75,25 +86,36 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let exclude_label = ExcludeLabel::from_arguments(&speakers.unwrap_or_default().arguments);
 
     let services = match query {
-        Query::Service(id) => vec![id],
+        Query::Service(ref id) => vec![id.clone()],
         Query::Address(address) => {
-            let services = services_with(address, &view.snapshot);
+            let mut services = services_with(address, &view.snapshot);
+            let is_elsewhere = !services.is_empty() || missing.iter().any(|missing| missing.part == Part::Services);
+            services.retain(|id| namespace.as_ref().is_none_or(|name| id.namespace.as_str() == name));
             if services.is_empty() {
-                return Ok(print(&unused_address(address, &view.snapshot, &missing)?.colored())?);
+                let message = match namespace.filter(|_| is_elsewhere) {
+                    Some(namespace) => format!("No Service in namespace {namespace} has {address}."),
+                    None => unused_address(address, &view.snapshot, &missing)?,
+                };
+                return Ok(args.output.print(|| Screen::of(&message), || json::nothing(&message))?);
             }
             services
         }
     };
 
-    let mut pages = Vec::new();
-    for id in &services {
-        let Some(explanation) = explain_with(&view.snapshot, id, exclude_label) else {
-            bail!("{}", nothing_to_explain(id, &view.snapshot, &missing, &clients.server));
-        };
-        let page = Page { explanation: &explanation, running: &running, leader: leader.as_ref(), missing: &missing };
-        pages.push(text::render(&page).colored());
-    }
-    Ok(print(&pages.join("\n"))?)
+    let explanations = match services.as_slice() {
+        [id] => vec![
+            explain_with(&view.snapshot, id, exclude_label)
+                .with_context(|| nothing_to_explain(id, &view.snapshot, &missing))?,
+        ],
+        several => explain_without_searches(&view.snapshot, several, exclude_label),
+    };
+    let page = |explanation| Page { explanation, running: &running, leader: leader.as_ref(), missing: &missing };
+    let pages: Vec<Page<'_>> = explanations.iter().map(page).collect();
+    let text = || match (pages.as_slice(), &query) {
+        ([_, _, ..], Query::Address(address)) => shared::render(*address, &pages),
+        (one, _) => one.first().map(text::render).unwrap_or_default(),
+    };
+    Ok(args.output.print(text, || json::render(&pages))?)
 }
 
 /// What the user asks about.
@@ -106,17 +128,23 @@ enum Query {
 fn query(args: &Args, default_namespace: &str) -> anyhow::Result<Query> {
     let kind_and_name = match &args.name {
         Some(name) => Some((args.kind.as_str(), name.as_str())),
+        // A text that begins with a digit or has a colon can be no type, so it is meant as an address.
+        None if args.kind.starts_with(|first: char| first.is_ascii_digit()) || args.kind.contains(':') => {
+            Some(("address", args.kind.as_str()))
+        }
         None => args.kind.split_once('/'),
     };
     match kind_and_name {
         Some(("service" | "services" | "svc", name)) => service_id(args, name, default_namespace).map(Query::Service),
         Some(("address", text)) => {
-            let Ok(address) = text.parse() else {
+            let Ok(address) = text.parse::<IpAddr>() else {
                 bail!("invalid address \"{text}\": expected an IP address without a port or a prefix length");
             };
-            Ok(Query::Address(address))
+            Ok(Query::Address(address.to_canonical()))
         }
-        _ => bail!("specify what to explain: expected svc/NAME, service NAME, service NAMESPACE/NAME, or address IP"),
+        _ => {
+            bail!("specify what to explain: expected svc/NAME, service NAME, service NAMESPACE/NAME, or an IP address")
+        }
     }
 }
 
@@ -131,23 +159,20 @@ fn services_with(address: IpAddr, snapshot: &Snapshot) -> Vec<ServiceId> {
 }
 
 /// The answer for an address that no Service has. Fails if the Services or the Eips could not be read.
-fn unused_address(address: IpAddr, snapshot: &Snapshot, missing: &[Missing]) -> anyhow::Result<Screen> {
+fn unused_address(address: IpAddr, snapshot: &Snapshot, missing: &[Missing]) -> anyhow::Result<String> {
     if let Some(missing) = missing.iter().find(|missing| matches!(missing.part, Part::Services | Part::Eips)) {
         bail!("cannot search for {address}: {missing}");
     }
 
     let pools = Pools::new(snapshot);
-    let text = match pools.spanning(address) {
+    Ok(match pools.spanning(address) {
         Some(index) => format!(
             "{address} is in Eip {}, but no Service has it, so ironlb does not announce it. \
              Run `ironlb status` to list the Services that lack an address.",
             pools.eip(index).name
         ),
         None => format!("No Eip has {address}, and no load balancer has given it to a Service of this cluster."),
-    };
-    let mut screen = Screen::default();
-    screen.line(Tone::Plain, &text);
-    Ok(screen)
+    })
 }
 
 fn service_id(args: &Args, name: &str, default_namespace: &str) -> anyhow::Result<ServiceId> {
@@ -168,11 +193,8 @@ fn service_id(args: &Args, name: &str, default_namespace: &str) -> anyhow::Resul
 }
 
 /// Why the Service cannot be explained. Names similar Services, if there are some.
-fn nothing_to_explain(id: &ServiceId, snapshot: &Snapshot, missing: &[Missing], server: &str) -> String {
+fn nothing_to_explain(id: &ServiceId, snapshot: &Snapshot, missing: &[Missing]) -> String {
     if let Some(missing) = missing.iter().find(|missing| missing.part == Part::Services) {
-        if !missing.is_forbidden {
-            return format!("cannot read the Services at {server}: {}", missing.error);
-        }
         return format!(
             "cannot read Service {id}: it does not exist, or you are not allowed to get services in namespace {} ({})",
             id.namespace, missing.error

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+mod addresses;
 mod bgp;
 mod cluster;
 mod crds;
@@ -30,14 +31,23 @@ use crate::docs::help_footer;
 /// The first 12 digits of the commit, or `unknown`. From `build.rs`.
 const COMMIT: &str = env!("IRONLB_COMMIT");
 
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("IRONLB_COMMIT"), ")");
+
 /// A bare-metal load balancer for Kubernetes: addresses for Services of type LoadBalancer, announced by ARP, NDP and
 /// BGP.
 #[derive(Debug, Parser)]
-#[command(name = "ironlb", version = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("IRONLB_COMMIT"), ")"))]
+#[command(name = "ironlb", version = VERSION)]
+#[command(mut_arg("namespace", |flag| flag.help(
+    "For addresses and explain, the namespace of the Services. The help of each other command says what it means there"
+)))]
 #[command(after_help = help_footer(&["doctor", "explain svc/web -n shop"], "command-line.md"))]
 struct Cli {
     #[command(subcommand)]
     command: Command,
+
+    // Each command gets these values through its own copy of the flags, which has the help text for that command.
+    #[command(flatten)]
+    cluster: cluster::Kubeconfig,
 }
 
 #[derive(Debug, Subcommand)]
@@ -46,9 +56,15 @@ enum Command {
     #[cfg(target_os = "linux")]
     #[command(flatten)]
     InPod(in_pods::Command),
+    /// List the addresses, each with its Services, its Eip, and the nodes that announce it.
+    #[command(after_help = help_footer(
+        &["addresses", "addresses -n shop", "addresses --node n1 -o json"],
+        "command-line.md#addresses",
+    ))]
+    Addresses(addresses::Args),
     /// Explain how a Service got its addresses, why it has none, or which Services have an IP address.
     #[command(after_help = help_footer(
-        &["explain svc/web -n shop", "explain service shop/web", "explain address 192.0.2.10"],
+        &["explain svc/web -n shop", "explain service shop/web", "explain 192.0.2.10"],
         "command-line.md#explain",
     ))]
     Explain(explain::Args),
@@ -92,10 +108,13 @@ fn main() -> ExitCode {
     })
 }
 
-fn run(command: Command) -> anyhow::Result<ExitCode> {
+fn run(Cli { command, cluster }: Cli) -> anyhow::Result<ExitCode> {
     let done = match command {
         #[cfg(target_os = "linux")]
+        Command::InPod(_) if cluster.has_context() => anyhow::bail!("this command does not support --context"),
+        #[cfg(target_os = "linux")]
         Command::InPod(command) => in_pods::run(command),
+        Command::Addresses(args) => runtime()?.block_on(addresses::run(args)),
         Command::Explain(args) => runtime()?.block_on(explain::run(args)),
         Command::Status(args) => return runtime()?.block_on(status::run(args)),
         Command::Doctor(args) => return runtime()?.block_on(doctor::run(args)),
@@ -109,7 +128,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Rebalance(args) => runtime()?.block_on(rebalance::run(args)),
         Command::Version => Ok(output::print(&Cli::command().render_version())?),
-        Command::Crds(command) => runtime()?.block_on(crds::run(command)),
+        Command::Crds(command) => runtime()?.block_on(crds::run(command, &cluster)),
     };
     done.map(|()| ExitCode::SUCCESS)
 }

@@ -6,7 +6,9 @@ use std::io::{self, Write as _};
 
 pub(crate) use ironlb_diagnose::escaped;
 use ironlb_diagnose::needs_escape;
+use serde::{Serialize, Serializer};
 use serde_json::Value;
+use serde_saphyr::DoubleQuoted;
 
 use crate::docs::with_links;
 use crate::table::Table;
@@ -18,14 +20,17 @@ pub(crate) enum Output {
     Text,
     /// Machine-readable JSON.
     Json,
+    /// The same as YAML.
+    Yaml,
 }
 
 impl Output {
-    /// Prints one of the two forms. The text has color only on a terminal, and never with `NO_COLOR`.
+    /// Prints the text or the data. The text has color only on a terminal, and never with `NO_COLOR`.
     pub(crate) fn print(self, text: impl FnOnce() -> Screen, json: impl FnOnce() -> Value) -> io::Result<()> {
         print(&match self {
             Self::Text => text().colored(),
             Self::Json => json_text(&json()),
+            Self::Yaml => yaml_text(&json())?,
         })
     }
 }
@@ -45,6 +50,12 @@ pub(crate) struct Screen {
 }
 
 impl Screen {
+    pub(crate) fn of(text: &str) -> Self {
+        let mut screen = Self::default();
+        screen.line(Tone::Plain, text);
+        screen
+    }
+
     pub(crate) fn line(&mut self, tone: Tone, text: &str) {
         self.lines.push((tone, escaped(&with_links(text))));
     }
@@ -65,6 +76,13 @@ impl Screen {
             }
             self.line(tone, &format!("  {text}"));
         }
+    }
+
+    /// Adds the lines of another screen as a paragraph.
+    pub(crate) fn followed_by(mut self, other: Self) -> Self {
+        self.line(Tone::Plain, "");
+        self.lines.extend(other.lines);
+        self
     }
 
     pub(crate) fn table(&mut self, table: &Table) {
@@ -92,8 +110,35 @@ impl fmt::Display for Screen {
 
 /// The value as JSON that is safe on a terminal. `serde_json` escapes only the characters below the space.
 pub(crate) fn json_text(value: &Value) -> String {
+    with_escapes(&format!("{value:#}\n"))
+}
+
+/// The value as YAML that is safe on a terminal.
+fn yaml_text(value: &Value) -> io::Result<String> {
+    let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
+    serde_saphyr::to_string_with_options(&Yaml(value), options)
+        .map(|text| with_escapes(&text))
+        .map_err(io::Error::other)
+}
+
+/// Puts each text that needs an escape into double quotes, because only these allow escapes.
+struct Yaml<'a>(&'a Value);
+
+impl Serialize for Yaml<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::String(text) if text.contains(needs_escape) => DoubleQuoted(text).serialize(serializer),
+            Value::Array(items) => serializer.collect_seq(items.iter().map(Yaml)),
+            Value::Object(fields) => serializer.collect_map(fields.iter().map(|(name, value)| (name, Yaml(value)))),
+            other => other.serialize(serializer),
+        }
+    }
+}
+
+/// Replaces the characters that command a terminal with an escape that JSON and YAML share.
+fn with_escapes(document: &str) -> String {
     let mut all = String::new();
-    for letter in format!("{value:#}\n").chars() {
+    for letter in document.chars() {
         if needs_escape(letter) && letter != '\n' {
             // Writing to a string cannot fail.
             let _ = write!(all, "\\u{:04x}", u32::from(letter));
@@ -126,6 +171,33 @@ mod tests {
         let text = json_text(&value);
         assert!(text.chars().all(|letter| !needs_escape(letter) || letter == '\n'), "{text:?}");
         assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), value);
+    }
+
+    #[test]
+    fn yaml_has_the_same_values_as_json() {
+        let long = "word ".repeat(40);
+        let texts = [
+            HOSTILE,
+            "a\u{202e}b",
+            "it's",
+            "no",
+            "on",
+            "1",
+            "1e3",
+            "10:20",
+            "fd00::",
+            "null",
+            "",
+            "a: b",
+            "# c",
+            &long,
+        ];
+        let value = json!({"texts": texts, "empty": [], "nested": [{"number": 1, "nothing": null}]});
+
+        let text = yaml_text(&value).unwrap();
+
+        assert!(text.chars().all(|letter| !needs_escape(letter) || letter == '\n'), "{text:?}");
+        assert_eq!(serde_saphyr::from_str::<Value>(&text).unwrap(), value, "{text}");
     }
 
     #[test]

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use clap::{Arg, CommandFactory, FromArgMatches, Parser};
 
-use crate::{Cli, Command};
+use crate::Cli;
 
 /// kubectl starts the program with this name to complete the arguments of the plugin.
 const COMPLETER: &str = "kubectl_complete-ironlb";
 
 /// Reads the command line. If it has an error or asks for help, this function prints the text and ends the process.
-pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Command {
+pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Cli {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
     if let Some((name, words)) = arguments.split_first()
         && Path::new(name).ends_with(COMPLETER)
@@ -23,10 +23,10 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Command {
     }
 
     if !arguments.first().is_some_and(|name| is_plugin(name)) {
-        return Cli::parse_from(arguments).command;
+        return Cli::parse_from(arguments);
     }
     let matches = command().get_matches_from(arguments);
-    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).command
+    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 /// True if kubectl starts its plugin `ironlb` under this name.
@@ -41,7 +41,9 @@ fn command() -> clap::Command {
 /// The commands, flags or values that complete the last word.
 fn candidates(words: &[&str]) -> Vec<String> {
     let (last, before) = words.split_last().unwrap_or((&"", &[]));
-    let plugin = command();
+    let mut plugin = command();
+    // This gives the global flags to each command.
+    plugin.build();
     let mut command = &plugin;
     for word in before {
         command = command.find_subcommand(word).unwrap_or(command);
@@ -81,10 +83,11 @@ mod tests {
     fn commands_flags_and_values_are_completed() {
         for (line, want) in [
             ("s", "status"),
-            ("migrate ", "metallb"),
+            ("migrate m", "metallb"),
+            ("-n shop crds apply --c", "--context"),
             ("doctor --s", ""),
             ("status --wait --t", "--timeout"),
-            ("doctor -o ", "text json"),
+            ("doctor -o ", "text json yaml"),
             ("status --wait --output j", "json"),
             ("report --file ", ""),
         ] {

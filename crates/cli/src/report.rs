@@ -20,8 +20,8 @@ use kube::Client;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use self::secrets::{Collected, Content};
-use crate::cluster::Connection;
+use self::secrets::{Collected, Content, Object};
+use crate::cluster::{Connection, Unreachable};
 use crate::facts::ClusterFacts;
 use crate::output::escaped;
 use crate::{COMMIT, bgp, doctor, status};
@@ -51,7 +51,9 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 
     let clients = args.connection.connect().await?;
     let facts = ClusterFacts::read(&args.connection, &clients, EndpointsOf::All).await;
+    Unreachable::check_result(&clients, &facts.installation.missing)?;
     let (collected, left_out) = collect_files(&clients.ordinary, &facts).await;
+    drop(facts);
     let archive = archive(&name, now, collected)?;
 
     if is_piped {
@@ -117,18 +119,19 @@ async fn read_objects_and_logs(client: &Client, facts: &ClusterFacts) -> Vec<Rea
 
     let mut logs = Vec::new();
     for (name, path, selection) in lists(&namespace) {
-        let objects = raw::list(client, &path, selection, |object| is_wanted(name, object, facts)).await;
-        if name == "pods"
-            && let Ok(pods) = &objects
-        {
-            logs = pods.iter().flat_map(logs_of_pod).collect();
-        }
+        let keep = |object: Value| {
+            if name == "pods" {
+                logs.extend(logs_of_pod(&object));
+            }
+            is_wanted(name, &object, facts).then(|| Object::from(object))
+        };
+        let objects = raw::list(client, &path, selection, keep).await;
         read.push((format!("objects/{name}.json"), objects.map(Content::Objects)));
     }
 
     for (kind, name) in [("deployments", "ironlb-controller"), ("daemonsets", "ironlb-speaker")] {
         let object = raw::get(client, &format!("/apis/apps/v1/namespaces/{namespace}/{kind}"), name).await;
-        read.push((format!("objects/{kind}.json"), object.map(|object| Content::Objects(vec![object]))));
+        read.push((format!("objects/{kind}.json"), object.map(|object| Content::Objects(vec![object.into()]))));
     }
 
     for name in facts.snapshot.bgp_confs.values().filter_map(|conf| conf.local_config.as_ref()?.policy.as_ref()) {
@@ -247,6 +250,6 @@ mod tests {
 
         let file = files.into_iter().find(|(name, _)| name == "objects/services.json");
         let Some((_, Ok(Content::Objects(services)))) = file else { panic!("the report has no Services") };
-        assert_eq!(services, [json!({"metadata": {}, "spec": {"type": "LoadBalancer"}})]);
+        assert_eq!(services, [json!({"metadata": {}, "spec": {"type": "LoadBalancer"}}).into()]);
     }
 }

@@ -4,43 +4,40 @@
 //! checks of `doctor`, except the connection test.
 
 pub(crate) mod json;
+pub(crate) mod wait;
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use ironlb_diagnose::{
-    Installation, ServiceState, conf_conditions, counted, named, peer_conditions, peer_nodes, service_states,
-    unheard_by,
+    Capacity, Installation, ServiceState, conf_conditions, counted, named, peer_conditions, peer_nodes, project_eips,
+    service_states, unheard_by,
 };
+use ironlb_ipam::Overlay;
 use ironlb_model::well_known::condition::{ACCEPTED, ESTABLISHED, READY};
 use ironlb_model::{
     BgpConf, BgpPeer, Condition, ConditionStatus, Controller, Eip, InterfaceName, LanReport, Leader, Missing, NodeName,
     Part, PeerNodes, Reason, ServiceId, Severity, Snapshot, SpeakerReport,
 };
 use serde_json::Value;
-use tokio::time::Instant;
 
-use crate::cluster::{Connection, Running};
-use crate::doctor::{Findings, examine};
+use self::wait::wait;
+use crate::cluster::{Connection, Running, Unreachable, heading};
+use crate::doctor::{NOT_KNOWN, examine};
 use crate::facts::ClusterFacts;
 use crate::output::{Output, Screen, escaped};
-use crate::table::Table;
+use crate::table::{MAX_LISTED, Table, with_rest};
 use crate::tone::Tone;
-
-/// How many Services each list has. Chosen, because a screen has some forty lines, and most Services have the same
-/// reason.
-const MAX_LISTED: usize = 20;
 
 /// With more nodes, one line stands for the healthy ones. Chosen like [`MAX_LISTED`].
 const MAX_NODES: usize = 20;
 
-/// The pause between two looks of `--wait`. Chosen: speakers write their reports every 2 s.
-const PAUSE: Duration = Duration::from_secs(2);
-
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Wait until the cluster passes the checks of `ironlb doctor`. Exits with a nonzero code if it does not.
+    /// Wait until the cluster passes the checks of `ironlb doctor`, except for problems that only the owner of a Service
+    /// can fix. Exits with a nonzero code if it does not.
     #[arg(long)]
     wait: bool,
 
@@ -57,63 +54,55 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let clients = args.connection.connect().await?;
-    if !args.wait {
+    let clients = args.connection.clients().await?;
+    let read = async || {
+        Unreachable::check(&clients, |_| true).await?;
         let facts = ClusterFacts::read_all(&args.connection, &clients).await;
+        Unreachable::check_result(&clients, &facts.installation.missing).map(|()| facts)
+    };
+    let overview = |facts: &ClusterFacts| heading(&clients, facts.now).followed_by(screen(facts));
+
+    if !args.wait {
+        let facts = read().await?;
         let findings = examine(&facts);
         let text = || {
-            let mut screen = screen(&facts);
+            let mut screen = overview(&facts);
             findings.show_summary(&mut screen);
             screen
         };
-        args.output.print(text, || json_page(&facts, &findings))?;
+        args.output.print(text, || json_page(&facts))?;
         return Ok(ExitCode::SUCCESS);
     }
 
-    let (facts, findings) = wait(args.timeout, async || ClusterFacts::read_all(&args.connection, &clients).await).await;
+    let (facts, gate) = match wait(args.timeout, read).await {
+        Ok(last) => last,
+        Err(unreachable) => {
+            eprintln!("ironlb: {}", escaped(&unreachable.to_string()));
+            return Ok(NOT_KNOWN.into());
+        }
+    };
     let text = || {
-        let mut screen = screen(&facts);
-        findings.show(&mut screen, Severity::Unknown);
+        let mut screen = overview(&facts);
+        gate.show(&mut screen);
         screen
     };
-    args.output.print(text, || json_page(&facts, &findings))?;
-    Ok(findings.exit_code().into())
-}
-
-/// Reads the cluster until it is healthy or the time is over. Returns the last result.
-///
-/// It must be healthy twice in a row, because the statuses do not yet show a change that was made just before the
-/// command.
-pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> ClusterFacts) -> (ClusterFacts, Findings) {
-    let start = Instant::now();
-    let mut was_healthy = false;
-    let mut shown = String::new();
-    loop {
-        let facts = read().await;
-        let findings = examine(&facts);
-        let left = timeout.saturating_sub(start.elapsed());
-        if left.is_zero() || (was_healthy && findings.is_healthy()) {
-            return (facts, findings);
-        }
-
-        was_healthy = findings.is_healthy();
-        let problems = findings.problems().join(", ");
-        if !was_healthy && problems != shown {
-            eprintln!("waiting: {}", escaped(&problems));
-            shown = problems;
-        }
-        tokio::time::sleep(PAUSE.min(left)).await;
-    }
+    let json = || {
+        let mut page = json_page(&facts);
+        page["wait"] = gate.json();
+        page
+    };
+    args.output.print(text, json)?;
+    Ok(gate.awaited.exit_code().into())
 }
 
 pub(crate) fn screen(facts: &ClusterFacts) -> Screen {
     render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing)
 }
 
-fn json_page(facts: &ClusterFacts, findings: &Findings) -> Value {
+fn json_page(facts: &ClusterFacts) -> Value {
     let Installation { leader, missing, .. } = &facts.installation;
     let mut page = json::render(&facts.snapshot, &facts.running, leader.as_ref(), missing);
-    page["doctor"] = findings.json();
+    page["doctor"] = examine(facts).json();
     page
 }
 
@@ -131,7 +120,7 @@ fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missi
         screen.section("BGP", describe_bgp(snapshot));
     }
     if !lacks(Part::Eips) {
-        screen.section("Eips", describe_eips(snapshot));
+        screen.section("Eips", describe_eips(snapshot, missing));
     }
     if is_active && !lacks(Part::Services) {
         show_services(&mut screen, snapshot, missing);
@@ -387,18 +376,37 @@ fn describe_bgp(snapshot: &Snapshot) -> Lines {
     lines
 }
 
-fn describe_eips(snapshot: &Snapshot) -> Lines {
+/// Each Eip with the usage of each IP family. That is empty if the Services could not be read.
+fn eip_usage<'a>(snapshot: &'a Snapshot, missing: &[Missing]) -> Vec<(&'a Eip, Vec<Capacity>)> {
+    if missing.iter().any(|missing| missing.part == Part::Services) {
+        return snapshot.eips.values().map(|eip| (eip.as_ref(), Vec::new())).collect();
+    }
+    project_eips(snapshot, &Overlay::default()).into_iter().map(|one| (one.eip.as_ref(), one.capacities)).collect()
+}
+
+fn describe_eips(snapshot: &Snapshot, missing: &[Missing]) -> Lines {
     if snapshot.eips.is_empty() {
         return vec![(Tone::Warning, "none".to_owned())];
     }
 
-    let mut table = Table::new(&["EIP", "PROTOCOL", "IN USE", "CONDITIONS"]);
-    for eip in snapshot.eips.values() {
-        let in_use = format!("{}/{}", eip.status.usage, eip.status.pool_size);
-        let (tone, conditions) = summarize_conditions(eip);
-        table.row(tone, [eip.name.to_string(), eip.protocols(), in_use, conditions]);
+    let mut all = eip_usage(snapshot, missing);
+    if all.len() > MAX_LISTED {
+        // Those with a problem come first, and then those with the most addresses in use.
+        all.sort_by_cached_key(|(eip, _)| (summarize_conditions(eip).0 == Tone::Plain, Reverse(eip.status.usage)));
     }
-    table.lines()
+    let mut table = Table::new(&["EIP", "PROTOCOL", "IN USE", "CONDITIONS"]);
+    for (eip, families) in all.iter().take(MAX_LISTED) {
+        let (tone, conditions) = summarize_conditions(eip);
+        table.row(tone, [eip.name.to_string(), eip.protocols(), describe_usage(eip, families), conditions]);
+    }
+    with_rest(table.lines(), all.len())
+}
+
+fn describe_usage(eip: &Eip, families: &[Capacity]) -> String {
+    if families.is_empty() {
+        return format!("{}/{}", eip.status.usage, eip.status.pool_size);
+    }
+    families.iter().map(|one| format!("{}/{} {}", one.used, one.size, one.family)).collect::<Vec<_>>().join(", ")
 }
 
 fn summarize_conditions(eip: &Eip) -> (Tone, String) {
@@ -478,11 +486,7 @@ fn service_table(services: &[Lacking]) -> Lines {
         table.row(Tone::Bad, [id.to_string(), condition.reason.to_string(), condition.message.clone()]);
     }
 
-    let mut lines = table.lines();
-    if services.len() > MAX_LISTED {
-        lines.push((Tone::Plain, format!("and {} more", services.len() - MAX_LISTED)));
-    }
-    lines
+    with_rest(table.lines(), services.len())
 }
 
 #[cfg(test)]

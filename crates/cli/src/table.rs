@@ -7,6 +7,17 @@ use crate::tone::Tone;
 /// A longer cell does not widen its column. Chosen: a Service's namespace and name have at most 127 characters.
 const MAX_WIDTH: usize = 127;
 
+/// How many Services or Eips a list has. Chosen, because a screen has some forty lines, and most have the same state.
+pub(crate) const MAX_LISTED: usize = 20;
+
+/// Adds the line "and N more" if `total` is above [`MAX_LISTED`]. The caller has already shortened `lines`.
+pub(crate) fn with_rest(mut lines: Vec<(Tone, String)>, total: usize) -> Vec<(Tone, String)> {
+    if total > MAX_LISTED {
+        lines.push((Tone::Plain, format!("and {} more; use -o json to list them all", total - MAX_LISTED)));
+    }
+    lines
+}
+
 #[derive(Debug)]
 pub(crate) struct Table {
     rows: Vec<(Tone, Vec<String>)>,

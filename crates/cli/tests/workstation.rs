@@ -199,19 +199,90 @@ fn doctor_stops_after_two_attempts_if_no_connection_to_the_api_server_opens() {
     assert!(attempts.try_iter().count() <= 2);
 }
 
-#[test]
-fn doctor_reports_that_it_may_not_list_the_endpoints() {
+/// The URL of a server that answers each request with this status.
+fn answering(status: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let server = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).for_each(drop);
-            _ = stream.write_all(b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n{\"code\": 403}");
+            _ = write!(stream, "HTTP/1.1 {status}\r\nConnection: close\r\n\r\n{{\"code\": {}}}", &status[..3]);
         }
     });
+    server
+}
+
+#[test]
+fn doctor_reports_that_it_may_not_list_the_endpoints() {
+    let server = answering("403 Forbidden");
 
     let output = output_of(&["doctor", "--no-connect", "-o", "json"], &server, &json!({}), &[]);
 
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(text.contains("list endpointslices"), "{text}");
+}
+
+#[test]
+fn each_command_names_an_unreachable_api_server_once_and_fails() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let closes = format!("https://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+
+    for server in [closes, answering("401 Unauthorized"), answering("503 Service Unavailable")] {
+        for line in [
+            "addresses",
+            "bgp",
+            "crds apply",
+            "explain 192.0.2.1",
+            "explain svc/web",
+            "migrate metallb",
+            "rebalance",
+            "report",
+            "status",
+            "status -o json",
+            "status --wait --timeout 0s",
+        ] {
+            let output = output_of(&line.split(' ').collect::<Vec<_>>(), &server, &json!({}), &[]);
+
+            let error = String::from_utf8(output.stderr).unwrap();
+            assert!(error.contains(&server) && error.lines().count() == 1, "{line}: {error}");
+            assert!(!output.status.success() && output.stdout.is_empty(), "{line}");
+        }
+    }
+}
+
+#[test]
+fn flags_for_the_cluster_work_before_and_after_each_command() {
+    for command in [
+        "addresses",
+        "bgp",
+        "crds apply",
+        "doctor",
+        "explain svc/web",
+        "migrate metallb",
+        "rebalance",
+        "report",
+        "status",
+    ] {
+        for (flags, named) in [("--context other -n shop", "context is not defined"), ("--kubeconfig other", "other")] {
+            for line in [format!("{flags} {command}"), format!("{command} {flags}")] {
+                let output = output_of(&line.split(' ').collect::<Vec<_>>(), "http://127.0.0.1:1", &json!({}), &[]);
+
+                let error = String::from_utf8(output.stderr).unwrap();
+                assert!(error.contains(named) && output.status.code() == Some(1), "{line}: {error}");
+            }
+        }
+    }
+}
+
+#[test]
+fn doctor_and_status_begin_with_the_context_the_version_and_the_time() {
+    let server = answering("403 Forbidden");
+    for command in ["doctor", "status"] {
+        let text = String::from_utf8(output_of(&[command], &server, &json!({}), &[]).stdout).unwrap();
+
+        let (start, time) = text.lines().next().unwrap().rsplit_once(", ").unwrap();
+        let wanted = format!("Context here ({server}/), ironlb {}", env!("CARGO_PKG_VERSION"));
+        assert!(start.starts_with(&wanted) && time.parse::<jiff::Timestamp>().is_ok(), "{text}");
+    }
 }

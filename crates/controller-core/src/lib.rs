@@ -19,6 +19,7 @@
 mod action;
 mod condition;
 mod eip;
+mod history;
 mod in_flight;
 mod memory;
 mod route_restrictions;
@@ -27,6 +28,7 @@ mod sessions;
 mod step;
 
 pub use action::{Action, ActionId, Planned};
+pub use history::{Allocation, Happened, history};
 pub use in_flight::{Aim, InFlight, Write, WriteState};
 pub use memory::{Limits, Memory, Retry};
 pub use step::{Step, step};

@@ -1,6 +1,6 @@
 //! What a Service shows: its status, label, record and conditions, and the Events about them.
 
-use ironlb_diagnose::{Announcers, condition, service_conditions};
+use ironlb_diagnose::{Announcers, Moves, condition, moves, service_conditions};
 use ironlb_ipam::{RefusalCause, Verdict};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUEST_IGNORED, REQUESTED_EIP};
 use ironlb_model::{
@@ -114,6 +114,7 @@ pub(crate) fn patch_service(
     service: &Service,
     verdict: &Verdict,
     wanted: &ServiceProjection,
+    announcers: &Announcers<'_>,
     removes_finalizers: bool,
 ) -> Option<(ServicePatch, Vec<Event>)> {
     let remove_finalizer = service.has_openelb_finalizer && removes_finalizers;
@@ -136,11 +137,11 @@ pub(crate) fn patch_service(
         conditions,
         remove_finalizer,
     };
-    Some((patch, events(service, verdict, wanted)))
+    Some((patch, events(service, verdict, wanted, announcers)))
 }
 
 /// An Event for each address that the Service gets or releases. Other Events follow the change of a condition.
-fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> Vec<Event> {
+fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection, announcers: &Announcers<'_>) -> Vec<Event> {
     let mut events = address_events(service, verdict);
     // While the record has the address, the Service waits for it, and its condition says why.
     for address in verdict.over_quota.iter().filter(|address| wanted.record.all().all(|kept| kept != **address)) {
@@ -166,7 +167,13 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
     if let Some(announced) = changed_condition(service, wanted, ANNOUNCED)
         && let Some(kind) = announcement_event(service.condition(ANNOUNCED), announced)
     {
-        events.push(event(service, kind, Reason::named(&announced.reason), announced.message.clone()));
+        let (kind, message) = match moves(service, announcers) {
+            Some(Moves { message, follows_failure }) => {
+                (if follows_failure { EventType::Warning } else { kind }, format!("{}; {message}", announced.message))
+            }
+            None => (kind, announced.message.clone()),
+        };
+        events.push(event(service, kind, Reason::named(&announced.reason), message));
     }
     events
 }

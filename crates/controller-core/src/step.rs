@@ -177,7 +177,7 @@ impl DueWrites<'_> {
     ) -> Option<DueService<'p>> {
         let ServiceVerdict { service, verdict } = entry;
         let wanted = project(service, verdict, announcers, restrictions)?;
-        let (patch, events) = patch_service(service, verdict, &wanted, self.removes_finalizers())?;
+        let (patch, events) = patch_service(service, verdict, &wanted, announcers, self.removes_finalizers())?;
 
         // Nodes report independently, so the next report may be on its way.
         if only_lacks_report(service, &patch) {

@@ -19,6 +19,7 @@
 mod act;
 mod args;
 mod cluster_metrics;
+mod log;
 mod metrics;
 mod pace;
 mod reconcile;

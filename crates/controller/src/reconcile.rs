@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ironlb_controller_core::{Action, ActionId, Limits, Memory, Planned, Step, step};
+use ironlb_controller_core::{Action, ActionId, Limits, Memory, Planned, Step, history, step};
 use ironlb_host::{Backoff, clock};
 use ironlb_k8s::client::REQUEST_TIMEOUT;
 use ironlb_k8s::{Events, Stores, Term, Throttle, Writer};
@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::act::{act, unreadable_event};
+use crate::log::log;
 use crate::metrics::ControllerMetrics;
 use crate::pace::DecisionPace;
 
@@ -86,6 +87,8 @@ struct Leader {
     /// Until this time the API server may carry out a write that got no answer.
     unsettled_until: Option<Timestamp>,
     only_observed: bool,
+    /// The Services and Eips up to which the changes are logged.
+    logged: Option<Snapshot>,
     /// The other load balancers that were logged last.
     other_load_balancers: Vec<OtherLoadBalancer>,
 }
@@ -164,6 +167,7 @@ impl Leader {
             reported_unreadable: BTreeSet::new(),
             unsettled_until: None,
             only_observed: false,
+            logged: None,
             other_load_balancers: Vec::new(),
         }
     }
@@ -277,6 +281,7 @@ impl Leader {
         self.context.metrics.record_decision(begun.elapsed(), self.memory.retries().count());
         let Step { actions, next_wake, relist_after, plan, overlay, only_observes } = step;
 
+        self.log_history(&snapshot);
         self.log_openelb(only_observes, &snapshot);
         self.log_other_load_balancers(snapshot.other_load_balancers.clone());
         self.context.metrics.set_overview_inputs(Arc::clone(&self.context.stores), snapshot, plan, overlay);
@@ -292,6 +297,13 @@ impl Leader {
             None => (),
         }
         next_wake
+    }
+
+    fn log_history(&mut self, snapshot: &Snapshot) {
+        let kept = Snapshot { services: snapshot.services.clone(), eips: snapshot.eips.clone(), ..Snapshot::default() };
+        if let Some(before) = self.logged.replace(kept) {
+            history(&before, snapshot).into_iter().for_each(log);
+        }
     }
 
     fn log_openelb(&mut self, only_observes: bool, snapshot: &Snapshot) {

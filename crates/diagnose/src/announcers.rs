@@ -7,7 +7,7 @@ use ironlb_ipam::{Verdict, Vip};
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
     AnnouncedServices, Condition, ConditionStatus, Eip, InterfaceName, IpFamily, NodeName, Reason, Record, ServiceId,
-    Severity, ShortVec, Snapshot, SpeakerReport, WithheldVip, is_same_lan,
+    Severity, ShortVec, Snapshot, SpeakerReport, Taken, WithheldVip, is_same_lan,
 };
 
 use crate::causes::{Causes, Found};
@@ -16,7 +16,7 @@ use crate::obstacle::Protocol;
 use crate::text::{MAX_NAMED, joined};
 
 /// It names no node or router. Otherwise each node that joins or leaves would rewrite all Services.
-const ADVERTISED: &str = "advertised by at least one node";
+pub(crate) const ADVERTISED: &str = "advertised by at least one node";
 
 /// The established sessions of a node, by BgpPeer, with the families that they carry.
 type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
@@ -82,7 +82,7 @@ pub struct Announcers<'a> {
 pub(crate) struct VipFinding<'a> {
     pub(crate) status: ConditionStatus,
     pub(crate) reason: &'a str,
-    message: String,
+    pub(crate) message: String,
 }
 
 impl VipFinding<'_> {
@@ -108,6 +108,11 @@ fn found(status: ConditionStatus, reason: Reason, message: String) -> VipFinding
 impl<'a> Announcers<'a> {
     #[must_use]
     pub fn new(snapshot: &'a Snapshot) -> Self {
+        Self::with_nodes(snapshot, true)
+    }
+
+    /// If the Nodes could not be read, the report of each Speaker counts.
+    pub(crate) fn with_nodes(snapshot: &'a Snapshot, knows_nodes: bool) -> Self {
         let mut all = Self {
             answering: Vec::new(),
             off_subnet: BTreeSet::new(),
@@ -125,10 +130,13 @@ impl<'a> Announcers<'a> {
         };
 
         for (node, report) in &snapshot.speakers {
-            let Some(known) = snapshot.nodes.get(node) else { continue };
+            let known = snapshot.nodes.get(node);
+            if knows_nodes && known.is_none() {
+                continue;
+            }
             if report.ready {
                 all.add_current_report(node, report);
-            } else if snapshot.is_alive(known) {
+            } else if known.is_none_or(|known| snapshot.is_alive(known)) {
                 let vips = report.owned.keys().chain(&report.bgp.advertised);
                 all.expired.extend(vips.map(|vip| (*vip, node)));
             }
@@ -242,11 +250,21 @@ impl<'a> Announcers<'a> {
         answering.iter().map(|(_, node, interface)| ((*node).clone(), (*interface).clone())).collect()
     }
 
+    /// When and why this node took the vip, if it reports that.
+    pub(crate) fn taken(&self, vip: IpAddr, node: &NodeName) -> Option<&'a Taken> {
+        let report = self.current.binary_search_by_key(&node, |report| &report.node).ok()?;
+        self.current.get(report)?.taken.get(&vip)
+    }
+
     /// The nodes that advertise this vip in BGP, with the BgpPeers that may have the route.
     pub(crate) fn advertising(&self, vip: &Vip) -> Vec<(NodeName, BTreeSet<String>)> {
-        let advertising = self.current.iter().filter(|report| report.bgp.advertised.contains(&vip.address));
         let names = |peers| self.eligible_peers(vip, peers).map(str::to_owned).collect();
-        advertising.map(|report| (report.node.clone(), names(&report.bgp.established))).collect()
+        self.advertisers(vip.address).map(|report| (report.node.clone(), names(&report.bgp.established))).collect()
+    }
+
+    /// The current reports of the nodes that advertise this vip in BGP.
+    pub(crate) fn advertisers(&self, vip: IpAddr) -> impl Iterator<Item = &'a SpeakerReport> {
+        self.current.iter().copied().filter(move |report| report.bgp.advertised.contains(&vip))
     }
 
     /// The BgpPeers of these sessions that carry the family of this vip, and to which its Eip is advertised.
@@ -409,8 +427,7 @@ impl<'a> Announcers<'a> {
         if !self.is_advertised(vip) {
             return None;
         }
-        let advertising = self.current.iter().filter(|report| report.bgp.advertised.contains(&vip.address));
-        self.find_missing_proxy_rules(vip, advertising.map(|report| &report.node), ADVERTISED)
+        self.find_missing_proxy_rules(vip, self.advertisers(vip.address).map(|report| &report.node), ADVERTISED)
             .or_else(|| Some(found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned())))
     }
 
@@ -594,6 +611,7 @@ fn why_hidden(eip: Option<&Eip>) -> String {
     }
 }
 
+/// [`shown::owners`](crate::shown::owners) reads this text.
 fn describe_owners<'t>(answering: impl Iterator<Item = &'t Answering<'t>>) -> String {
     joined(answering.map(|(_, node, nic)| format!("node {node} answers on {nic}")), ", ")
 }

@@ -8,7 +8,7 @@ mod silent;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ironlb_ipam::{AddressConflict, AddressSearch, Overlay, Verdict, Vip, trace};
+use ironlb_ipam::{AddressConflict, AddressSearch, Overlay, Plan, Verdict, Vip, plan, trace};
 use ironlb_model::{
     Condition, Endpoints, ExcludeLabel, InterfaceName, Issue, NodeName, ObjectRef, SelectionRule, Service, ServiceId,
     Snapshot, Taken, WithheldVip,
@@ -77,22 +77,45 @@ pub fn explain(snapshot: &Snapshot, id: &ServiceId) -> Option<Explanation> {
 /// As [`explain()`], for speakers with this setting.
 #[must_use]
 pub fn explain_with(snapshot: &Snapshot, id: &ServiceId, exclude_label: ExcludeLabel) -> Option<Explanation> {
-    let service = Arc::clone(snapshot.services.get(id)?);
     let overlay = visible_overlay(snapshot);
     let (plan, families) = trace(snapshot, &overlay, id);
+    let explanation = explanation(id, snapshot, &plan, &overlay, &Announcers::new(snapshot), exclude_label)?;
+    Some(Explanation { families, ..explanation })
+}
+
+/// Explains these Services from one plan. [`Explanation::families`] stays empty, because it needs a plan for each.
+#[must_use]
+pub fn explain_without_searches(
+    snapshot: &Snapshot,
+    ids: &[ServiceId],
+    exclude_label: ExcludeLabel,
+) -> Vec<Explanation> {
+    let overlay = visible_overlay(snapshot);
+    let (plan, announcers) = (plan(snapshot, &overlay), Announcers::new(snapshot));
+    ids.iter().filter_map(|id| explanation(id, snapshot, &plan, &overlay, &announcers, exclude_label)).collect()
+}
+
+fn explanation(
+    id: &ServiceId,
+    snapshot: &Snapshot,
+    plan: &Plan,
+    overlay: &Overlay,
+    announcers: &Announcers<'_>,
+    exclude_label: ExcludeLabel,
+) -> Option<Explanation> {
+    let service = Arc::clone(snapshot.services.get(id)?);
     let verdict = plan.verdict(id)?.clone();
     let is_ours = verdict.ours.is_ok();
 
-    let announcers = Announcers::new(snapshot);
     let vips = verdict
         .vips
         .iter()
-        .map(|vip| vip_report(vip, snapshot, &service, &announcers, &overlay, exclude_label))
+        .map(|vip| vip_report(vip, snapshot, &service, announcers, overlay, exclude_label))
         .collect();
     let mut conditions = Vec::new();
     // While OpenELB runs, ironlb only observes.
     if is_ours && snapshot.openelb.is_empty() {
-        let (assigned, announced) = visible_conditions(&service, &verdict, &announcers);
+        let (assigned, announced) = visible_conditions(&service, &verdict, announcers);
         conditions.push(assigned);
         conditions.extend(announced);
     }
@@ -105,7 +128,7 @@ pub fn explain_with(snapshot: &Snapshot, id: &ServiceId, exclude_label: ExcludeL
     };
     Some(Explanation {
         rule,
-        families,
+        families: Vec::new(),
         vips,
         conditions,
         endpoints: snapshot.endpoints.get(id).cloned(),
@@ -126,7 +149,7 @@ fn vip_report(
 ) -> VipReport {
     let holders = snapshot.services.values().filter(|other| other.addresses().any(|held| held == vip.address));
     let answering = announcers.answering(vip.address);
-    let taken = |node: &NodeName| snapshot.speakers.get(node)?.taken.get(&vip.address).cloned();
+    let taken = |node: &NodeName| announcers.taken(vip.address, node).cloned();
     VipReport {
         others: holders.filter(|other| other.id != service.id).map(|other| other.id.clone()).collect(),
         taken: answering.iter().filter_map(|(node, _)| Some((node.clone(), taken(node)?))).collect(),

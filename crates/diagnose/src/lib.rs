@@ -4,9 +4,10 @@
 //!
 //! | view | calls |
 //! |---|---|
-//! | conditions and Events (crate `controller-core`) | [`service_conditions`], [`project_eips`] |
+//! | conditions and Events (crate `controller-core`) | [`service_conditions`], [`moves()`], [`project_eips`] |
 //! | conditions of BGP objects | [`peer_conditions`], [`conf_conditions`] |
 //! | metrics | [`overview()`] |
+//! | `ironlb addresses` | [`addresses()`] |
 //! | `ironlb explain` | [`explain()`] |
 //! | `ironlb status` | [`service_states`] |
 //! | `ironlb doctor` | [`findings()`] |
@@ -18,6 +19,7 @@
 
 #![forbid(unsafe_code)]
 
+mod addresses;
 mod announcers;
 mod bgp;
 mod causes;
@@ -29,11 +31,15 @@ mod explain;
 mod failed_nodes;
 mod finding;
 mod maintenance;
+mod moves;
 mod obstacle;
 mod overview;
 mod service;
+mod shown;
+mod tenant;
 mod text;
 
+pub use addresses::{AddressRow, Announced, addresses, relies_on_conditions};
 pub use announcers::Announcers;
 pub use bgp::{conf_conditions, conf_nodes, peer_conditions, peer_nodes, sessions};
 pub use checks::findings;
@@ -44,11 +50,13 @@ pub use connections::{
 };
 pub use eip::ready::check_interface;
 pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project_eips};
-pub use explain::{Explanation, VipReport, explain, explain_with};
+pub use explain::{Explanation, VipReport, explain, explain_with, explain_without_searches};
 pub use failed_nodes::unheard_by;
 pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails, Subject};
+pub use moves::{Moves, moves};
 pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
 pub use service::{ServiceState, incomplete_source_ranges, private_class_advice, service_conditions, service_states};
+pub use tenant::is_up_to_tenant;
 pub use text::{MAX_NAMED, counted, escaped, named, needs_escape};
 
 #[cfg(test)]

@@ -125,7 +125,7 @@ pub fn overview(snapshot: &Snapshot, plan: &Plan, overlay: &Overlay, unreadable:
         }
         all.count_service(service, verdict, &announcers);
         for vip in verdict.vips.iter().filter(|vip| is_written(vip, service)) {
-            all.addresses.push(address_state(snapshot, vip, service, &announcers));
+            all.addresses.push(address_state(vip, service, &announcers));
         }
     }
 
@@ -144,21 +144,21 @@ fn is_written(vip: &Vip, service: &Service) -> bool {
     service.addresses().any(|held| held == vip.address)
 }
 
-fn address_state(snapshot: &Snapshot, vip: &Vip, service: &Service, announcers: &Announcers<'_>) -> AddressState {
+fn address_state(vip: &Vip, service: &Service, announcers: &Announcers<'_>) -> AddressState {
     let finding = announcers.finding_for(vip, &service.id);
     AddressState {
         address: vip.address,
         service: service.id.clone(),
         eip: vip.eip.clone(),
         announced: (finding.status, finding.reason.to_owned()),
-        owner: owner(snapshot, vip.address, announcers),
+        owner: owner(vip.address, announcers),
     }
 }
 
 /// See [`AddressState::owner`].
-fn owner(snapshot: &Snapshot, vip: IpAddr, announcers: &Announcers<'_>) -> Option<(NodeName, Option<WallTime>)> {
+fn owner(vip: IpAddr, announcers: &Announcers<'_>) -> Option<(NodeName, Option<WallTime>)> {
     let (node, _) = announcers.answering(vip).into_iter().next()?;
-    let taken = snapshot.speakers.get(&node).and_then(|report| report.taken.get(&vip));
+    let taken = announcers.taken(vip, &node);
     Some((node, taken.map(|taken| taken.since)))
 }
 

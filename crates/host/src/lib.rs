@@ -29,6 +29,8 @@ pub mod route;
 mod runtime;
 #[cfg(target_os = "linux")]
 pub mod thread;
+#[cfg(target_os = "linux")]
+mod timer;
 
 pub use addresses::own_addresses;
 pub use backoff::Backoff;
@@ -36,3 +38,5 @@ pub use cpu_share::CpuShare;
 pub use incarnation::incarnation;
 pub use panics::{essential_task, essential_thread};
 pub use runtime::runtime;
+#[cfg(target_os = "linux")]
+pub use timer::Timer;

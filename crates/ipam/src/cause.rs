@@ -84,8 +84,8 @@ pub enum RefusalCause {
     QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
     /// The Eip has no address of this family.
     WrongFamily { eip: EipName, family: IpFamily },
-    /// The Service requests this text, which is not an address.
-    RequestUnreadable { text: String },
+    /// The Service's request cannot be read. `problem` names the wrong entry.
+    RequestUnreadable { problem: String },
     /// The requested address is of a family that the Service does not have.
     RequestWrongFamily { address: IpAddr },
     /// The requested address is not in the Eip that the Service names.
@@ -324,9 +324,6 @@ impl RefusalCause {
 const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address in spec.address of the Eip and set \
     spec.allowNodeAddresses: true (see docs/eip.md for the risks)";
 
-const NO_SECOND_ADDRESS: &str = "; ironlb allocates no second address of a family, so a longer list may name only \
-    addresses that the Service has";
-
 /// It comes before the advice on sharing, because many users want to take the address over instead.
 const ONCE_FREE: &str = "this Service gets the address once it is free";
 
@@ -419,11 +416,9 @@ impl fmt::Display for RefusalCause {
                 "Eip {eip} has no {family} address; add a range to its spec.address, or name another Eip in annotation \
                  {EIP}"
             ),
-            Self::RequestUnreadable { text } => write!(
+            Self::RequestUnreadable { problem } => write!(
                 f,
-                "invalid address request {text:?}: expected one IP address, or one of each family \
-                 separated by a comma{}",
-                if text.contains(',') { NO_SECOND_ADDRESS } else { "" }
+                "invalid address request: {problem}; request one address, or one of each family separated by a comma"
             ),
             Self::RequestWrongFamily { address } => write!(
                 f,

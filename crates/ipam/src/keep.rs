@@ -208,8 +208,9 @@ impl Draft<'_> {
         }
 
         self.apply_sharing_rules(view);
-        if let Some(text) = &service.requested_unreadable {
-            self.refuse(RefusalCause::RequestUnreadable { text: text.clone() }, view);
+        if service.requested_unreadable.is_some() {
+            let problem = service.details.as_ref().map(|all| all.unreadable_because.clone()).unwrap_or_default();
+            self.refuse(RefusalCause::RequestUnreadable { problem }, view);
             return;
         }
 

@@ -173,6 +173,8 @@ pub struct Clients {
     pub throttle: Throttle,
     /// The address of the API server and of its proxy, for logs and messages.
     pub server: String,
+    /// The context of the kubeconfig. `None` for the service account of a pod.
+    pub context: Option<String>,
     pub(crate) requests: Requests,
 }
 
@@ -185,14 +187,14 @@ impl std::fmt::Debug for Clients {
 impl Clients {
     /// Finds the credentials and creates the clients. Sends no request.
     pub async fn connect(source: &Source) -> Result<Self, ConnectError> {
-        let kubeconfig::Found { config, proxy, origin } = kubeconfig::find(source)?;
+        let kubeconfig::Found { config, proxy, origin, context } = kubeconfig::find(source)?;
         let plugin = config.auth_info.exec.clone();
         let clients = match proxy {
             Some(proxy) => Self::through_proxy(config, &proxy),
             None => Self::with_transport(config, tcp_connector()),
         };
 
-        clients.map_err(|error| match (error, plugin) {
+        clients.map(|clients| Self { context, ..clients }).map_err(|error| match (error, plugin) {
             // The error of kube does not name the program.
             (kube::Error::Auth(AuthError::AuthExecStart(error)), Some(plugin)) => ConnectError::ExecPlugin {
                 command: plugin.command.unwrap_or_default(),
@@ -206,12 +208,18 @@ impl Clients {
         })
     }
 
-    /// Why no connection to the API server opens. `None` if one opens, even if the server is slow or refuses the user.
-    pub async fn connection_error(&self) -> Option<WatchError> {
+    /// Why no request can succeed: the API server does not answer, has failed, or does not accept the credentials.
+    pub async fn outage(&self) -> Option<WatchError> {
         // Longer than the connector's own limit, so that a host that is off differs from a slow server.
-        let error = tokio::time::timeout(2 * REQUEST_TIMEOUT, self.ordinary.apiserver_version()).await.ok()?.err()?;
-        let kube::Error::Service(cause) = &error else { return None };
-        cause.downcast_ref::<hyper_util::client::legacy::Error>()?.is_connect().then(|| error.into())
+        let limit = 2 * REQUEST_TIMEOUT;
+        let Ok(answer) = tokio::time::timeout(limit, self.ordinary.apiserver_version()).await else {
+            return Some(WatchError::Timeout(limit));
+        };
+        match answer.err()?.into() {
+            error @ (WatchError::Unreachable(_) | WatchError::Refused { code: 401 | 500.., .. }) => Some(error),
+            // A proxy in front of the API server may block only this path.
+            _ => None,
+        }
     }
 
     fn through_proxy(config: Config, proxy: &Intercept) -> kube::Result<Self> {
@@ -264,7 +272,7 @@ impl Clients {
         connector.set_reset_reader_on_write(true);
         // The election waits after a 429 by its own rule.
         let lease = new_client(&config, auth.as_ref(), connector, Throttle::default(), requests.clone())?;
-        Ok(Self { ordinary, lease, throttle, server: config.cluster_url.to_string(), requests })
+        Ok(Self { ordinary, lease, throttle, server: config.cluster_url.to_string(), context: None, requests })
     }
 }
 

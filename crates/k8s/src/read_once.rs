@@ -10,7 +10,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use http::StatusCode;
 use http::header::DATE;
-use ironlb_model::{Controller, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot};
+use ironlb_model::{
+    Controller, Issue, Leader, Missing, NodeName, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot,
+};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -123,18 +125,31 @@ async fn is_lease_expired(client: &Client, namespace: &str, name: &str) -> bool 
 
 /// Treats the reports of silent speakers as expired, unless a controller leads and marks them itself.
 async fn expire_reports(client: &Client, namespace: &str, snapshot: &mut Snapshot) {
-    if snapshot.speakers.is_empty() || !is_lease_expired(client, namespace, CONTROLLER).await {
-        return;
+    let ready = snapshot.speakers.iter().filter(|(_, report)| report.ready).map(|(node, _)| node.clone());
+    for node in silent_speakers(client, namespace, ready.collect()).await {
+        snapshot.speakers.entry(node).and_modify(|report| Arc::make_mut(report).ready = false);
     }
+}
 
-    let reports = snapshot.speakers.iter_mut().filter(|(_, report)| report.ready);
-    futures::stream::iter(reports)
-        .for_each_concurrent(PARALLEL_LEASES, async |(node, report)| {
-            if is_lease_expired(client, namespace, &lease_name(node)).await {
-                Arc::make_mut(report).ready = false;
-            }
-        })
-        .await;
+/// Those of these speakers whose Lease has expired. Empty while a controller leads.
+async fn silent_speakers(client: &Client, namespace: &str, ready: Vec<NodeName>) -> Vec<NodeName> {
+    if ready.is_empty() || !is_lease_expired(client, namespace, CONTROLLER).await {
+        return Vec::new();
+    }
+    let checks = futures::stream::iter(ready)
+        .map(async |node| is_lease_expired(client, namespace, &lease_name(&node)).await.then_some(node));
+    checks.buffer_unordered(PARALLEL_LEASES).filter_map(std::future::ready).collect().await
+}
+
+/// Adds the Services of this namespace, for a user who may not list those of all namespaces.
+///
+/// # Errors
+/// These Services cannot be listed either.
+pub async fn read_services_in(client: &Client, namespace: &str, snapshot: &mut Snapshot) -> Result<(), WatchError> {
+    let store = list_selected::<Services>(client, |client| Api::namespaced(client, namespace), None).await?;
+    snapshot.issues.extend(store.issues());
+    snapshot.services = store.objects().into();
+    Ok(())
 }
 
 /// Reads the requested Service and its namespace by name, if the user may not list them.

@@ -51,5 +51,5 @@ pub use drop_reason::DropReason;
 pub use flood::Floods;
 pub use probed::Probed;
 pub use rate::Rate;
-pub use responder::{Config, Input, Output, PacketType, Purpose, Responder};
+pub use responder::{Config, Input, Output, PacketType, Purpose, Responder, is_long_past};
 pub use solicitations::Solicitations;

@@ -23,6 +23,13 @@ const CONFLICTING_HOSTS: usize = 4;
 /// pauses (`docs/design/membership.md`, rule 3).
 const EXTENDED_WITHIN: Duration = Duration::from_secs(2);
 
+/// True if a limit of [`Input::ValidUntil`] has passed so long ago that another node may have answered for the vips. The
+/// caller must then announce them all when it extends the limit.
+#[must_use]
+pub fn is_long_past(limit: Timestamp, now: Timestamp) -> bool {
+    now >= limit + EXTENDED_WITHIN
+}
+
 /// Limits for the frames that a responder sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
@@ -100,8 +107,8 @@ pub enum Input<'a> {
         /// True if the interface can send frames.
         up: bool,
     },
-    /// From this time on the node must not own vips. `None` means no limit. If the previous limit passed 2 s ago or
-    /// earlier, every vip is announced again, because another node may have answered in the meantime.
+    /// From this time on the node must not own vips. `None` means no limit. A caller that sleeps may skip
+    /// extensions, so the responder draws no conclusion from the previous limit. See [`is_long_past`].
     ValidUntil(Option<Timestamp>),
     /// A frame that arrived on the interface.
     Frame {
@@ -236,7 +243,7 @@ impl Responder {
             Input::SetHostMacs(macs) => self.host_macs = macs,
             Input::SetGateways(gateways) => self.gateways = gateways,
             Input::SetLink { up } => self.set_link(up),
-            Input::ValidUntil(until) => self.set_valid_until(until),
+            Input::ValidUntil(until) => self.valid_until = until,
             Input::Frame { bytes, packet_type } => match self.answer_frame(bytes, packet_type) {
                 Ok(output) => self.outputs.push_back(output),
                 Err(reason) => self.outputs.push_back(Output::Ignored(reason)),
@@ -260,11 +267,8 @@ impl Responder {
     /// When to call [`Responder::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Timestamp> {
-        if !self.may_announce() {
-            return None;
-        }
-        let due = self.schedule.poll_timeout()?;
-        self.valid_until.is_none_or(|until| due < until).then_some(due)
+        // The time may be after the limit, which is usually extended meanwhile.
+        self.schedule.poll_timeout().filter(|_| self.may_announce())
     }
 
     /// Until when the caller should leave frames in the socket, if the limit has just passed.
@@ -293,15 +297,6 @@ impl Responder {
         let came_up = up && !self.link_up;
         self.link_up = up;
         if came_up {
-            self.announce_all();
-        }
-    }
-
-    fn set_valid_until(&mut self, until: Option<Timestamp>) {
-        let had_stopped = self.is_fenced() && self.defers_frames_until(self.now).is_none();
-        self.valid_until = until;
-        if had_stopped {
-            // Another node may have answered for the vips in the meantime.
             self.announce_all();
         }
     }

@@ -143,7 +143,7 @@ impl Driver {
                 self.limit_cpu_use(&mut cpu_share);
             }
 
-            has_frames = self.wait_for_frames(&link);
+            has_frames = self.wait_for_frames(&mut link);
         }
         info!(iface = %self.interface, "stopped answering ARP and NDP requests");
     }
@@ -209,8 +209,10 @@ impl Driver {
     }
 
     /// True if a frame is waiting.
-    fn wait_for_frames(&self, link: &Link) -> bool {
-        let deferred_until = self.machine.defers_frames_until(now());
+    fn wait_for_frames(&mut self, link: &mut Link) -> bool {
+        let checked_at = self.pass_on_fence();
+        self.handle_outputs(link);
+        let deferred_until = self.machine.defers_frames_until(checked_at);
         let deadlines = [self.machine.poll_timeout(), self.floods.poll_timeout(), link.retry_at, deferred_until];
         let earliest = deadlines.into_iter().flatten().min();
         let timeout = earliest.map(|deadline| deadline.since(now()));
@@ -238,12 +240,16 @@ impl Driver {
         self.machine.handle_input(now(), Input::Defend(wanted.defended.clone()));
     }
 
-    fn pass_on_fence(&mut self) {
+    /// Returns a time from before the limit was read. If the limit has passed by that time, its extension wakes this
+    /// thread. By a later time, it may only seem to have passed.
+    fn pass_on_fence(&mut self) -> Timestamp {
+        let before = now();
         let until = self.fence.read();
         if until != self.known_fence {
             self.known_fence = until;
-            self.machine.handle_input(now(), Input::ValidUntil(until));
+            self.machine.handle_input(before, Input::ValidUntil(until));
         }
+        before
     }
 
     /// Returns the current interfaces. After a change, the state machine gets their MAC addresses.
@@ -353,8 +359,8 @@ impl Driver {
     fn receive_batch(&mut self, protocol: Protocol, link: &mut Link) -> usize {
         let mut buffer = [0; FRAME_BUFFER];
         for taken in 0..BATCH {
-            self.pass_on_fence();
-            if self.machine.defers_frames_until(now()).is_some() {
+            let checked_at = self.pass_on_fence();
+            if self.machine.defers_frames_until(checked_at).is_some() {
                 return taken;
             }
             let Some(socket) = link.sockets.get(&protocol) else {

@@ -54,6 +54,15 @@ pub enum Heard {
     Host { interface: InterfaceName, frame: HostFrame },
 }
 
+/// Which sockets are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    /// Only those for which tokio knows of a frame. The others wake the task.
+    ReadySockets,
+    /// Tokio may not know yet which frames have arrived during a pause of the process.
+    AllSockets,
+}
+
 /// The sockets of one interface.
 #[derive(Debug)]
 struct Sockets {
@@ -191,12 +200,12 @@ impl Lans {
 
     /// Waits for the next frame. Cancel safe.
     pub async fn heard(&mut self) -> Heard {
-        poll_fn(|context| self.poll_heard(context)).await
+        poll_fn(|context| self.poll_heard(context, Reading::ReadySockets)).await
     }
 
     /// Takes the next frame if one is there. Call [`Lans::heard`] afterwards, or no later frame wakes the task.
     pub fn heard_already(&mut self) -> Option<Heard> {
-        match self.poll_heard(&mut Context::from_waker(Waker::noop())) {
+        match self.poll_heard(&mut Context::from_waker(Waker::noop()), Reading::AllSockets) {
             Poll::Ready(heard) => Some(heard),
             Poll::Pending => None,
         }
@@ -223,7 +232,7 @@ impl Lans {
         frames
     }
 
-    fn poll_heard(&mut self, context: &mut Context<'_>) -> Poll<Heard> {
+    fn poll_heard(&mut self, context: &mut Context<'_>, reading: Reading) -> Poll<Heard> {
         loop {
             if let Some(pause) = &mut self.pause {
                 ready!(pause.as_mut().poll(context));
@@ -238,7 +247,7 @@ impl Lans {
             }
 
             for interface in self.reading_order() {
-                if let Some(heard) = self.read_interface(&interface, time, context) {
+                if let Some(heard) = self.read_interface(&interface, time, context, reading) {
                     self.last = Some(interface);
                     return Poll::Ready(heard);
                 }
@@ -278,13 +287,14 @@ impl Lans {
         interface: &InterfaceName,
         time: Timestamp,
         context: &mut Context<'_>,
+        reading: Reading,
     ) -> Option<Heard> {
         let sockets = self.sockets.get_mut(interface)?;
-        if let Some(payload) = sockets.hellos.read(context, &mut self.batch, parse_hello) {
+        if let Some(payload) = sockets.hellos.read(context, reading, &mut self.batch, parse_hello) {
             return Some(Heard::Hello { interface: interface.clone(), payload });
         }
         for socket in sockets.hosts.values_mut() {
-            while let Some((header, packet)) = socket.read(context, &mut self.batch, parse_packet) {
+            while let Some((header, packet)) = socket.read(context, reading, &mut self.batch, parse_packet) {
                 socket.probed.count(time, packet.claimed());
                 if let Some(address) = packet.claimed() {
                     let frame = HostFrame { address, mac: packet.sender_mac(), kind: packet.kind(header.destination) };
@@ -294,7 +304,8 @@ impl Lans {
         }
 
         // Only empty sockets are closed, because an answer may have waited for a stalled thread.
-        if sockets.hosts_until <= time && self.batch < BATCH && !sockets.hosts.is_empty() {
+        let are_empty = reading == Reading::AllSockets && self.batch < BATCH;
+        if sockets.hosts_until <= time && are_empty && !sockets.hosts.is_empty() {
             close_in_background(std::mem::take(&mut sockets.hosts));
         }
         None
@@ -365,15 +376,24 @@ impl Listener {
         }
     }
 
-    /// Reads until `parse` accepts a frame. `None` if no frame is waiting, and the socket then wakes the task. Also
-    /// `None` if the batch is full.
-    fn read<T>(&mut self, context: &mut Context<'_>, batch: &mut u32, parse: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+    /// Reads until `parse` accepts a frame. `None` if no frame is waiting, or if the batch is full.
+    fn read<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        reading: Reading,
+        batch: &mut u32,
+        parse: impl Fn(&[u8]) -> Option<T>,
+    ) -> Option<T> {
         // The speaker calls this function before each of its hellos, so the end of a flood needs no timer.
         self.update_filter();
 
-        let mut buffer = [0; FRAME_BUFFER];
-        // The socket is read first, because tokio may not know yet which frames arrived during a pause of the process.
         while *batch < BATCH {
+            let readiness = match self.socket.poll_read_ready(context) {
+                Poll::Ready(Ok(readiness)) => Some(readiness),
+                Poll::Ready(Err(_)) | Poll::Pending if reading == Reading::AllSockets => None,
+                Poll::Ready(Err(_)) | Poll::Pending => return None,
+            };
+            let mut buffer = [0; FRAME_BUFFER];
             match self.socket.get_ref().receive(&mut buffer) {
                 Ok(Some((frame, _))) => {
                     *batch += 1;
@@ -382,12 +402,14 @@ impl Listener {
                         return Some(found);
                     }
                 }
-                // ENETDOWN is reported once. The socket stays usable.
-                Ok(None) | Err(_) => match self.socket.poll_read_ready(context) {
-                    // The readiness may be outdated. Clear it and read again, until tokio registers the waker.
-                    Poll::Ready(Ok(mut guard)) => guard.clear_ready(),
-                    Poll::Ready(Err(_)) | Poll::Pending => return None,
-                },
+                // The kernel reports this once, before the frames that wait. The socket stays usable.
+                Err(error) if error.raw_os_error() == Some(libc::ENETDOWN) => *batch += 1,
+                Ok(None) | Err(_) => {
+                    readiness?.clear_ready();
+                    if reading == Reading::AllSockets {
+                        return None;
+                    }
+                }
             }
         }
         None

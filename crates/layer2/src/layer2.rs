@@ -3,6 +3,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
+use ironlb_host::clock::now;
 use ironlb_host::interfaces::{self, ReadError};
 use ironlb_host::thread::Waker;
 use ironlb_host::{essential_task, essential_thread};
@@ -184,11 +185,25 @@ impl Layer2 {
         }
 
         fences.limits = limits;
+        let mut passed = Vec::new();
         for (interface, fence) in &fences.by_interface {
-            fence.set(fences.limit(interface));
+            let limit = fences.limit(interface);
+            // The clock is read after the change. So if a thread has seen its limit pass, this sees it too.
+            let before = fence.set(limit).filter(|before| Some(*before) != limit && *before <= now());
+            passed.extend(before.map(|before| (interface.clone(), before)));
         }
-        for worker in lock(&self.workers).values() {
-            worker.mailbox.waker.wake();
+        // `spawn` takes the two locks in the other order.
+        drop(fences);
+
+        // A thread whose limit has not passed can sleep on, because it reads the limit before it sends.
+        for (interface, limit) in passed {
+            match lock(&self.workers).get(&interface) {
+                Some(worker) if proto::is_long_past(limit, now()) => {
+                    worker.mailbox.change(|wanted| wanted.again.clone_from(&wanted.vips));
+                }
+                Some(worker) => worker.mailbox.waker.wake(),
+                None => {}
+            }
         }
     }
 

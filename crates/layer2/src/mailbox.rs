@@ -23,13 +23,16 @@ impl Fence {
         fence
     }
 
-    pub(crate) fn set(&self, until: Option<Timestamp>) {
-        let nanos = until.map_or(Self::NONE, Timestamp::as_nanos);
-        self.0.store(nanos, Ordering::Release);
+    /// Returns the limit before.
+    pub(crate) fn set(&self, until: Option<Timestamp>) -> Option<Timestamp> {
+        Self::limit(self.0.swap(until.map_or(Self::NONE, Timestamp::as_nanos), Ordering::SeqCst))
     }
 
     pub(crate) fn read(&self) -> Option<Timestamp> {
-        let nanos = self.0.load(Ordering::Acquire);
+        Self::limit(self.0.load(Ordering::SeqCst))
+    }
+
+    fn limit(nanos: u64) -> Option<Timestamp> {
         (nanos != Self::NONE).then(|| Timestamp::from_nanos(nanos))
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{NodeName, Timestamp};
+use ironlb_model::{Departure, DepartureCause, NodeName, Timestamp};
 
 use crate::wire::claims::Epoch;
 
@@ -15,6 +15,8 @@ pub enum ClaimCause {
     New,
     /// The owner is dead.
     Dead(NodeName),
+    /// The owner hears no host, so its claims are void.
+    Deaf(NodeName),
     /// The owner's speaker has exited.
     Ended(NodeName),
     /// The owner did not want the vip any longer: it was drained, or it could not announce the vip.
@@ -25,15 +27,27 @@ pub enum ClaimCause {
     Replaced(NodeName),
 }
 
+impl ClaimCause {
+    /// What the hellos show about the last owner. `None` if there was none.
+    #[must_use]
+    pub fn departure(&self) -> Option<Departure> {
+        let (node, cause) = match self {
+            Self::New => return None,
+            Self::Dead(node) => (node, DepartureCause::Dead),
+            Self::Deaf(node) => (node, DepartureCause::Deaf),
+            Self::Ended(node) => (node, DepartureCause::SpeakerExited),
+            Self::HandedOver(node) | Self::Withdrawn(node) => (node, DepartureCause::Unknown),
+            Self::Replaced(node) => (node, DepartureCause::LostApiServer),
+        };
+        Some(Departure { node: node.clone(), cause })
+    }
+}
+
 impl fmt::Display for ClaimCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::New => write!(f, "no node answered for it"),
-            Self::Dead(node) => write!(f, "node {node} stopped responding"),
-            Self::Ended(node) => write!(f, "the speaker on node {node} exited"),
-            Self::HandedOver(node) => write!(f, "node {node} handed it over"),
-            Self::Withdrawn(node) => write!(f, "node {node} withdrew it"),
-            Self::Replaced(node) => write!(f, "node {node} could not reach the API server"),
+        match self.departure() {
+            Some(departure) => departure.fmt(f),
+            None => f.write_str("no node answered for it"),
         }
     }
 }

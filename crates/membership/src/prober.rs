@@ -156,7 +156,25 @@ impl VipSeries {
 pub(crate) struct KernelTarget<'a> {
     pub(crate) mac: MacAddr,
     pub(crate) addresses: &'a [IpAddr],
+    pub(crate) others: OtherHosts<'a>,
+}
+
+/// The hosts besides a silent node that this node can probe.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OtherHosts<'a> {
     pub(crate) gateways: &'a BTreeSet<IpAddr>,
+    /// A watched node whose hellos are on time.
+    pub(crate) living_node: Option<(IpAddr, MacAddr)>,
+}
+
+/// Which of the [`OtherHosts`] get a probe too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Also {
+    Nobody,
+    /// Or the gateways, if no node is on time.
+    LivingNode,
+    /// Or a living node, if there is no gateway.
+    Gateways,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -271,23 +289,26 @@ impl Prober {
         }
     }
 
-    /// Probes a silent node by unicast, and with `asks_gateways` also the gateways.
-    pub(crate) fn probe_node(&mut self, target: KernelTarget<'_>, asks_gateways: bool) {
-        if asks_gateways {
-            self.broadcast(target.gateways.iter().copied(), ProbeKind::Link);
+    /// Probes a silent node by unicast.
+    pub(crate) fn probe_node(&mut self, target: KernelTarget<'_>, also: Also) {
+        let OtherHosts { gateways, living_node } = target.others;
+        match (also, living_node) {
+            (Also::Nobody, _) => {}
+            (_, Some((address, to))) if also == Also::LivingNode || gateways.is_empty() => self.probe_link(address, to),
+            _ => self.broadcast(gateways.iter().copied(), ProbeKind::Link),
         }
         let probe = Probe { to: target.mac, kind: ProbeKind::Node };
         self.outgoing.extend(target.addresses.iter().map(|address| (*address, probe)));
     }
 
     /// Like [`Prober::probe_node`], but sends nothing and returns false at the limit of [`KERNEL_PROBES_PER_SECOND`].
-    pub(crate) fn probe_node_within_limit(&mut self, target: KernelTarget<'_>, asks_gateways: bool) -> bool {
+    pub(crate) fn probe_node_within_limit(&mut self, target: KernelTarget<'_>, also: Also) -> bool {
         if self.recent_kernel_probes.len() >= KERNEL_PROBES_PER_SECOND {
             return false;
         }
-        let probes = if asks_gateways { 2 } else { 1 };
+        let probes = if also == Also::Nobody { 1 } else { 2 };
         self.recent_kernel_probes.extend(std::iter::repeat_n(self.now, probes));
-        self.probe_node(target, asks_gateways);
+        self.probe_node(target, also);
         true
     }
 
@@ -616,12 +637,13 @@ mod tests {
     #[test]
     fn gateways_and_the_link_test_get_probes_with_a_source() {
         let [gateway, silent, watched] = [1, 2, 3].map(|last| IpAddr::from([192, 0, 2, last]));
-        let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[silent], gateways: &[gateway].into() };
+        let others = OtherHosts { gateways: &[gateway].into(), living_node: None };
+        let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[silent], others };
         let mut prober = Prober::default();
 
         prober.probe_link(silent, target.mac);
         prober.probe_link(watched, MacAddr([4; 6]));
-        prober.probe_node(target, true);
+        prober.probe_node(target, Also::Gateways);
         prober.run_claim_series(VIP, true, false);
 
         let probes = prober.take_probes();

@@ -20,6 +20,11 @@ const UPDATE_REPEAT_DELAY: Duration = Duration::from_millis(25);
 /// ready only in its second hello.
 const REQUEST_WINDOW_NANOS: u64 = 50_000_000;
 
+/// After a sign of lost hellos, a speaker keeps out of step for this long. In step, three intervals always exceed the
+/// 260 ms before a suspicion, so two lost hellos would cause more false suspicions. Chosen: a link that loses a tenth
+/// of its frames shows several such signs in this time.
+const OUT_OF_STEP_FOR: Duration = Duration::from_mins(1);
+
 #[derive(Debug, Clone, Copy)]
 struct Sent {
     at: Timestamp,
@@ -93,6 +98,7 @@ pub(crate) struct Sender {
     repeat_at: Option<Timestamp>,
     paused_until: Timestamp,
     broadcast_at: Timestamp,
+    out_of_step_until: Timestamp,
 }
 
 impl Sender {
@@ -110,6 +116,7 @@ impl Sender {
             repeat_at: None,
             paused_until: now,
             broadcast_at: now,
+            out_of_step_until: now,
         }
     }
 
@@ -173,6 +180,20 @@ impl Sender {
         self.repeat_at.map_or(self.next_fast_at, |at| at.min(self.next_fast_at))
     }
 
+    /// Makes the next fast hello due if at least 7/8 of the interval have passed. A speaker that hears a hello is awake
+    /// anyway, so the speakers of a LAN fall into step, and each one wakes once in an interval.
+    pub(crate) fn hurry_if_nearly_due(&mut self, now: Timestamp) {
+        let is_nearly_due = self.last_fast.is_some_and(|sent| now >= sent.at + self.config.timing.interval * 7 / 8);
+        if is_nearly_due && now >= self.out_of_step_until {
+            self.next_fast_at = self.next_fast_at.min(now);
+        }
+    }
+
+    /// Hellos from or to this node were late. See [`OUT_OF_STEP_FOR`].
+    pub(crate) fn note_late_hellos(&mut self, now: Timestamp) {
+        self.out_of_step_until = now + OUT_OF_STEP_FOR;
+    }
+
     /// Forgets the last hello if it no longer allows answers, and returns its age.
     pub(crate) fn take_expired(&mut self, now: Timestamp) -> Option<Duration> {
         let expired = self.last_fast.take_if(|sent| now >= sent.valid_until)?;
@@ -212,7 +233,7 @@ impl Sender {
         if delivery.is_fast {
             self.previous_fast = self.last_fast;
             self.last_fast = Some(Sent { at: now, valid_until: now + self.config.timing.answer_lifetime(), state });
-            self.next_fast_at = now + self.random_interval();
+            self.next_fast_at = now + self.random_interval(now);
         }
         delivery
     }
@@ -251,11 +272,12 @@ impl Sender {
         (u128::from(at.as_nanos()) + u128::from(offset)) / period.as_nanos()
     }
 
-    /// Between 3/4 of the interval and all of it, so that the hellos of the speakers do not come together.
-    fn random_interval(&self) -> Duration {
+    /// Between 9/10 of the interval and all of it, so that two speakers drift until one follows the other. The least
+    /// value is above 7/8, because a follower sends a little later. Out of step, it is 3/4.
+    fn random_interval(&self, now: Timestamp) -> Duration {
         let random = SplitMix64::new(self.config.incarnation ^ self.sequence).next_u64();
-        let spread = u32::try_from(random % 250).unwrap_or_default();
-        self.config.timing.interval * (750 + spread) / 1000
+        let spread = if now < self.out_of_step_until { 250 } else { 100 };
+        self.config.timing.interval * u32::try_from(1000 - spread + random % spread).unwrap_or_default() / 1000
     }
 }
 

@@ -5,6 +5,8 @@
 
 use std::path::PathBuf;
 
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
 
@@ -21,6 +23,12 @@ const SOURCE_FILES: [&str; 4] = ["kustomization.yaml", "kustomization.yml", "Kus
 
 /// The kinds from which Flux, k3s and Argo CD render manifests.
 const SOURCE_KINDS: [&str; 5] = ["HelmRelease", "Kustomization", "HelmChart", "Application", "ApplicationSet"];
+
+const NO_SEPARATOR: &str = "expected --- between two documents";
+
+/// The most keys and values in one document. The parser's default is too low for a `List` of 10,000 Services. Chosen:
+/// 500 for each of them.
+const MAX_NODES: usize = 5_000_000;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -85,7 +93,12 @@ fn parse_documents(file: &File, notes: &Notes) -> Vec<(Place, Value)> {
             Ok(value) if value["sops"].is_object() && value["kind"] != "Secret" => {
                 notes.add(Level::Error, place, NOT_RENDERED.to_owned());
             }
-            Ok(value) => documents.push((place, value)),
+            Ok(value) => match value.get("kind").and_then(|_| line_of_second_object(&document)) {
+                Some(line) => {
+                    notes.add(Level::Error, Some((name.clone(), lines_before + line)), NO_SEPARATOR.to_owned())
+                }
+                None => documents.push((place, value)),
+            },
             Err(cause) => {
                 let (line, text) = syntax_error(&document, &cause);
                 notes.add(Level::Error, Some((name.clone(), lines_before + line)), text);
@@ -164,8 +177,27 @@ fn mentions_metallb(object: &Value) -> bool {
 
 /// Parses as kubectl does: of two equal keys the last wins.
 fn parse(text: &str) -> Result<Value, serde_saphyr::Error> {
-    let options = serde_saphyr::options! { duplicate_keys: DuplicateKeyPolicy::LastWins, with_snippet: false };
-    serde_saphyr::from_str_with_options(text, options)
+    serde_saphyr::from_str_with_options(text, options(DuplicateKeyPolicy::LastWins))
+}
+
+/// Two objects without `---` between them are one valid document, in which the second overwrites the first.
+fn line_of_second_object(document: &str) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct OneKind {
+        #[serde(rename = "kind")]
+        _kind: IgnoredAny,
+    }
+
+    serde_saphyr::from_str_with_options::<OneKind>(document, options(DuplicateKeyPolicy::PassThrough)).err()?;
+    // Only this error has a line: that of the first repeated key.
+    let error = serde_saphyr::from_str_with_options::<Value>(document, options(DuplicateKeyPolicy::Error)).err()?;
+    Some(error.location().map_or(1, |location| location.line()))
+}
+
+fn options(duplicate_keys: DuplicateKeyPolicy) -> serde_saphyr::Options {
+    // A list or a map is two events.
+    let budget = serde_saphyr::budget! { max_nodes: MAX_NODES, max_events: 2 * MAX_NODES };
+    serde_saphyr::options! { duplicate_keys: duplicate_keys, budget: budget, with_snippet: false }
 }
 
 /// The line and the message for a document that is not YAML.
@@ -181,7 +213,7 @@ fn syntax_error(document: &str, error: &serde_saphyr::Error) -> (u64, String) {
     if let Some((line, _)) = (1..).zip(document.trim_end().lines()).find(|(_, line)| line.trim_end() == "...")
         && parse(document.split("\n...").next().unwrap_or_default()).is_ok()
     {
-        return (line, "expected --- between two documents".to_owned());
+        return (line, NO_SEPARATOR.to_owned());
     }
 
     let line = error.location().map_or(1, |location| location.line());

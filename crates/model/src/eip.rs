@@ -171,7 +171,7 @@ pub struct Eip {
     pub generation: i64,
     /// True if the object has a deletion timestamp.
     pub deleting: bool,
-    /// The text of `spec.address`, for messages.
+    /// The entries of `spec.address` as the user wrote them, with commas between them.
     pub address_text: String,
     /// The addresses of `address` without `exclude`. Empty if `address` cannot be read.
     pub pool: Pool,

@@ -18,6 +18,7 @@
 
 mod address;
 mod bgp;
+mod departure;
 mod eip;
 mod election;
 mod event;
@@ -56,6 +57,7 @@ pub use bgp::policy::{
 };
 pub use bgp::route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
 pub use bgp::{BgpConf, BgpPeer, ConfNodes, NodeSession, PeerNodes, SessionError};
+pub use departure::{Departure, DepartureCause};
 pub use eip::{
     AnnouncedServices, Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing,
 };

@@ -231,7 +231,7 @@ pub struct BgpReport {
 pub struct Taken {
     /// Since when the node answers.
     pub since: WallTime,
-    /// The cause. `None` for a node that had the vip before its speaker started.
+    /// The cause: the text of a [`Departure`](crate::Departure), if the vip had an owner. `None` for a node that had the vip before its speaker started.
     pub cause: Option<String>,
 }
 

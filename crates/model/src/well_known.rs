@@ -8,6 +8,9 @@ pub const LOAD_BALANCER_CLASS: &str = "ironlb.io/ironlb";
 /// ironlb uses only the BgpConf with this name.
 pub const BGP_CONF_NAME: &str = "default";
 
+/// Ends the `lastEnd` of a session in a Speaker if the node itself ended the session, as after an edit. That is no flap.
+pub const PLANNED_END: &str = " (planned)";
+
 /// The namespaces in the manifests and guides of OpenELB, MetalLB, PureLB, Cilium and kube-vip. The chart has the same
 /// list.
 pub const USUAL_NAMESPACES: [&str; 6] =

@@ -16,8 +16,8 @@ use crate::{
     RuleInputs, RulePlan,
 };
 
-/// How often counters, sysctls and the mode of kube-proxy are read. Chosen: after a boot, kube-proxy may start later
-/// than the speaker, and a check takes less than a millisecond.
+/// How often the counters are read, and the sysctls and the mode of kube-proxy while they are unknown. Chosen: after a
+/// boot, kube-proxy may start later than the speaker, and a check takes less than a millisecond.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A node counts as receiving for this long after a forwarded packet. Chosen: twice the TCP keepalive interval of Go

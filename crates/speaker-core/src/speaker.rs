@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, Memory, Objects, Snapshot, Step, step, without_pod_interfaces};
 use ironlb_membership::{Config, Keys, Lan};
-use ironlb_model::{EndpointsMap, InterfaceName, Interfaces, Node, Taken, Timestamp, WallTime};
+use ironlb_model::{EndpointsMap, InterfaceName, Interfaces, Node, NodeName, Taken, Timestamp, WallTime};
 
 use self::lifecycle::{Lifecycle, RingExit, Sessions};
 use self::refresh::RefreshSchedule;
@@ -98,6 +98,8 @@ pub struct Speaker {
     lans: BTreeMap<InterfaceName, Lan>,
     /// Since when and why this node answers for each vip.
     taken: BTreeMap<IpAddr, Taken>,
+    /// The vips that were handed to this node since the last decision, each with its last owner.
+    handed_over: Vec<(IpAddr, NodeName)>,
     conflicts: HeardConflicts,
     /// The vips for which a node has reported a failed answer check.
     answered_wrongly: BTreeSet<IpAddr>,
@@ -155,6 +157,7 @@ impl Speaker {
             planned_moves: PlannedMoves::default(),
             lans: BTreeMap::new(),
             taken: BTreeMap::new(),
+            handed_over: Vec::new(),
             conflicts: HeardConflicts::default(),
             answered_wrongly: BTreeSet::new(),
             defended: BTreeMap::new(),
@@ -424,6 +427,8 @@ impl Speaker {
         let have_lans_changed = self.apply_to_lans(&snapshot, &step);
         // The claims that follow from a decision seldom change the next one, so that one can wait.
         self.decide_at = have_lans_changed.then_some(self.now + DECISION_AFTER_CLAIMS);
+
+        self.explain_hand_overs(&snapshot, &view, &step.announcements);
 
         let wake_at = step.wake_at;
         if self.lifecycle.reports() {

@@ -271,13 +271,16 @@ fn has_local_endpoints(body: &str) -> bool {
     serde_json::from_str::<serde_json::Value>(body).is_ok_and(|body| body["localEndpoints"].as_u64() > Some(0))
 }
 
-/// Reads the settings of kube-proxy now, and again after each `pause`. Known settings stay while kube-proxy is down,
-/// because its rules stay.
+/// Reads the settings of kube-proxy now, and again after each `pause` until it answers. Known settings stay while
+/// kube-proxy is down, because its rules stay.
 pub(crate) async fn follow_settings(pause: Duration) -> watch::Receiver<ProxySettings> {
-    let (found, settings) = watch::channel(read_settings(pause).await.unwrap_or_default());
+    let mut last = read_settings(pause).await;
+    let (found, settings) = watch::channel(last.unwrap_or_default());
     tokio::spawn(essential_task("kube-proxy settings", async move {
-        while timeout(pause, found.closed()).await.is_err() {
-            if let Some(settings) = read_settings(pause).await {
+        // The settings change only with a restart, and the two requests are the largest periodic cost of a speaker.
+        while timeout(if last.is_some() { BETWEEN_CHECKS } else { pause }, found.closed()).await.is_err() {
+            last = read_settings(pause).await;
+            if let Some(settings) = last {
                 send_if_changed(&found, settings);
             }
         }

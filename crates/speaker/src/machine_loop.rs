@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_host::clock;
+use ironlb_host::{Timer, clock};
 use ironlb_k8s::Stores;
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::watch::kind::OwnStatus;
@@ -85,7 +85,7 @@ struct Loop {
 }
 
 /// Runs until the machine says that the process ends.
-pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
+pub(crate) async fn run(context: Context, mut timer: Timer, shutdown: CancellationToken) {
     let mut interfaces = context.layer2.interfaces();
     let lans = Lans::new(interfaces.clone());
     let mut this = Loop {
@@ -128,7 +128,7 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
             heard = lans.heard() => this.hear(heard),
             Some(observation) = context.observations.recv() => this.observe(observation),
             () = context.pings.answer() => (),
-            () = clock::sleep_until(context.machine.poll_timeout()) => (),
+            () = timer.sleep_until(context.machine.poll_timeout()) => (),
         }
     }
 }
@@ -286,10 +286,10 @@ impl Loop {
 
         match notice {
             Notice::Gone { node, .. } | Notice::Interrupted { node } => _ = self.context.lost.send(node),
-            // Not a failover. A withdrawn vip is unused for a while on purpose, see `WITHDRAWN_VIP_DELAY` in
-            // `membership`.
-            Notice::Gained { cause: ClaimCause::New | ClaimCause::Withdrawn(_), .. } => {}
-            Notice::Gained { vip, free_since, .. } => _ = self.taken_over.insert(vip, free_since),
+            // In each other move, the last owner answers until the end, or leaves the vip unused on purpose.
+            Notice::Gained { vip, free_since, cause: ClaimCause::Dead(_) | ClaimCause::Deaf(_), .. } => {
+                self.taken_over.insert(vip, free_since);
+            }
             _ => {}
         }
     }

@@ -44,7 +44,8 @@ struct OfMachine {
 static MACHINE: &[Metric<OfMachine>] = &[
     Metric::histogram(
         "ironlb_speaker_failover_seconds",
-        "Duration of Layer 2 failovers to this node, from the loss of the owner to the first announcement.",
+        "Duration of Layer 2 failovers to this node, from the loss of the owner to the first announcement. Moves in \
+         which the owner hands over its address, as in a drain, do not count.",
         |own, series| series.add_histogram(&own.failovers),
     ),
     Metric::counter(

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use ironlb_announce::Boot;
-use ironlb_host::{clock, incarnation};
+use ironlb_host::{Timer, clock, incarnation};
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{API_METRICS, ApiUse, Clients, Holder, Scope, SpeakerLease, Stores, Writer};
 use ironlb_layer2::{Config, Layer2, Observation, Rate};
@@ -204,6 +204,10 @@ fn spawn_machine_thread(
     shutdown: CancellationToken,
 ) -> anyhow::Result<oneshot::Receiver<()>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let timer = {
+        let _in_runtime = runtime.enter();
+        Timer::new()?
+    };
     let (ended, end) = oneshot::channel();
     std::thread::Builder::new().name("speaker".to_owned()).spawn(move || {
         if let Err(error) = ironlb_host::thread::request_precedence() {
@@ -213,7 +217,7 @@ fn spawn_machine_thread(
                  (docs/performance.md#busy-nodes)"
             );
         }
-        runtime.block_on(machine_loop::run(context, shutdown));
+        runtime.block_on(machine_loop::run(context, timer, shutdown));
         // The receiver is gone if the process ends.
         let _ = ended.send(());
     })?;

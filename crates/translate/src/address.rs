@@ -1,7 +1,8 @@
 //! The format of `spec.address` and `spec.exclude`: all forms of OpenELB, and lists of them.
 //!
 //! ```text
-//! list  = part *( "," part )            at most 512 parts and 4096 characters
+//! list  = part *( sep part )            at most 512 parts and 4096 characters
+//! sep   = "," | line break              empty parts are ignored
 //! part  = address | prefix | range      spaces around a part and around the dash are ignored
 //! prefix = address "/" length           host bits are ignored
 //! range = address "-" address           both of one family, the lower one first
@@ -31,10 +32,10 @@ pub(crate) enum AddressError {
          or a range such as 192.0.2.10-192.0.2.20"
     )]
     Empty,
-    #[error("entry {0} of the list is empty: remove the extra comma")]
-    EmptyPart(usize),
     #[error("{} is not an IP address", quoted(.0))]
     NotAnAddress(String),
+    #[error("in {}, {} is not an IP address", quoted(entry), quoted(text))]
+    NotAnAddressIn { entry: String, text: String },
     #[error("{} has a zone ID, which is not supported: remove the '%' and everything after it", quoted(.0))]
     Zone(String),
     #[error("{} is an IPv4 address in IPv6 form: use {plain}", quoted(text))]
@@ -51,27 +52,31 @@ pub(crate) enum AddressError {
     Reversed { first: IpAddr, last: IpAddr },
 }
 
+/// The entries of a list that a user has typed, without blanks. The rule and the pattern in the CRD must split alike.
+pub(crate) fn entries(text: &str) -> impl Iterator<Item = &str> {
+    text.split([',', '\n']).map(str::trim).filter(|entry| !entry.is_empty())
+}
+
 /// Reads a list. Returns the valid ranges and the errors of the other parts.
 pub(crate) fn parse_list(text: &str) -> (Vec<AddressRange>, Vec<AddressError>) {
     let characters = text.chars().count();
     if characters > MAX_CHARACTERS {
         return (Vec::new(), vec![AddressError::TooLong(characters)]);
     }
-    if text.trim().is_empty() {
-        return (Vec::new(), vec![AddressError::Empty]);
-    }
-    let parts = text.split(',').count();
-    if parts > MAX_PARTS {
-        return (Vec::new(), vec![AddressError::TooManyParts(parts)]);
+    match entries(text).count() {
+        0 => return (Vec::new(), vec![AddressError::Empty]),
+        parts if parts > MAX_PARTS => return (Vec::new(), vec![AddressError::TooManyParts(parts)]),
+        _ => {}
     }
 
     let mut ranges = Vec::new();
     let mut problems = Vec::new();
-    for (index, part) in text.split(',').enumerate() {
-        let read =
-            if part.trim().is_empty() { Err(AddressError::EmptyPart(index + 1)) } else { parse_part(part.trim()) };
-        match read {
+    for entry in entries(text) {
+        match parse_part(entry) {
             Ok(range) => ranges.push(range),
+            Err(AddressError::NotAnAddress(text)) if text != entry => {
+                problems.push(AddressError::NotAnAddressIn { entry: entry.to_owned(), text });
+            }
             Err(problem) => problems.push(problem),
         }
     }
@@ -80,7 +85,7 @@ pub(crate) fn parse_list(text: &str) -> (Vec<AddressRange>, Vec<AddressError>) {
 
 /// The first prefix in a list that has host bits.
 pub(crate) fn prefix_with_host_bits(text: &str) -> Option<Prefix> {
-    let mut prefixes = text.split(',').take(MAX_PARTS).filter_map(|part| parse_prefix(part.trim()).ok());
+    let mut prefixes = entries(text).take(MAX_PARTS).filter_map(|entry| parse_prefix(entry).ok());
     prefixes.find(|prefix| *prefix != prefix.trunc())
 }
 

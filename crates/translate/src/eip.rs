@@ -58,6 +58,8 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
     let (reservations, has_invalid_reservation) =
         reservation::read(reservations.as_deref().unwrap_or_default(), &pool, &mut problems);
 
+    report_impossible_namespaces(namespaces.as_deref().unwrap_or_default(), &mut problems);
+
     let is_layer2 = matches!(protocol, Some(Protocol::Layer2 | Protocol::Vip));
     let is_announced = is_layer2 || bgp.as_ref().is_none_or(|bgp| bgp.enabled != Some(false));
     let read = Eip {
@@ -66,7 +68,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         created: metadata::created(meta),
         generation: meta.generation.unwrap_or(0),
         deleting: meta.deletion_timestamp.is_some(),
-        address_text: address.clone(),
+        address_text: Vec::from_iter(address::entries(address)).join(","),
         gateways: read_gateways(gateways.as_deref().unwrap_or_default(), &span, is_announced, &mut problems),
         pool,
         span,
@@ -122,6 +124,17 @@ fn report_host_bits(field: &str, list: &str, problems: &mut Problems) {
         prefix.trunc()
     );
     problems.add(field, IssueReason::Ignored, message);
+}
+
+/// Such an entry stays in the list, because an Eip with an empty list serves all namespaces.
+fn report_impossible_namespaces(names: &[String], problems: &mut Problems) {
+    for (index, name) in names.iter().enumerate().filter(|(_, name)| !selector::is_namespace_name(name)) {
+        let message = format!(
+            "no namespace can have the name {}: write one name in each entry, with lowercase letters, digits and '-'",
+            quoted(name)
+        );
+        problems.add(&format!("spec.namespaces[{index}]"), IssueReason::Ignored, message);
+    }
 }
 
 fn announcement(protocol: Option<Protocol>) -> Announcement {

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use ironlb_model::{Issue, IssueReason, ObjectRef, Selector};
+use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use crate::quote::quoted;
@@ -90,7 +91,7 @@ impl Problems {
         })
     }
 
-    /// Reads seconds as in OpenELB: a whole number as text.
+    /// Reads a timer within bounds in seconds.
     pub(crate) fn read_seconds(
         &mut self,
         field: &str,
@@ -99,7 +100,7 @@ impl Problems {
         default: Duration,
     ) -> Duration {
         let Some(text) = non_blank(given) else { return default };
-        if let Ok(seconds) = text.parse()
+        if let Some(seconds) = parse_seconds(text)
             && bounds.contains(&seconds)
         {
             return Duration::from_secs(seconds);
@@ -107,7 +108,8 @@ impl Problems {
 
         let (least, most) = bounds.into_inner();
         let message = format!(
-            "{} is not a whole number of seconds from {least} to {most}; until this is corrected, ironlb uses {}",
+            "{} is not a whole number of seconds from {least} to {most}, such as \"90\" or \"1m30s\"; until this is \
+             corrected, ironlb uses {}",
             quoted(text),
             default.as_secs()
         );
@@ -121,6 +123,14 @@ impl Problems {
             self.add(field, IssueReason::Ignored, format!("this setting has no effect: {why}"));
         }
     }
+}
+
+/// Reads whole seconds: a number as in OpenELB, or a duration such as `1m30s` as in MetalLB.
+pub(crate) fn parse_seconds(text: &str) -> Option<u64> {
+    text.parse().ok().or_else(|| {
+        let duration = text.parse::<SignedDuration>().and_then(Duration::try_from).ok()?;
+        (duration.subsec_nanos() == 0).then_some(duration.as_secs())
+    })
 }
 
 /// The trimmed text. A blank text is treated as absent.

@@ -36,6 +36,11 @@ fn is_label_key(key: &str) -> bool {
     is_subdomain && prefix.len() <= 253 && is_label_name(name)
 }
 
+/// True if the text is a DNS label (RFC 1123).
+pub(crate) fn is_namespace_name(name: &str) -> bool {
+    name.len() <= 63 && is_word(name, "-") && name == name.to_ascii_lowercase()
+}
+
 fn is_label_name(name: &str) -> bool {
     name.len() <= 63 && is_word(name, "-_.")
 }

@@ -8,7 +8,7 @@ use ironlb_api::names::{annotation, condition, finalizer, label, manager};
 use ironlb_model::well_known::LOAD_BALANCER_CLASS;
 use ironlb_model::{
     Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, IssueReason, ObjectRef, OptIn, Port,
-    PortName, Prefix, Service, ServiceId, TrafficPolicy, Transport,
+    PortName, Prefix, Request, Service, ServiceId, TrafficPolicy, Transport,
 };
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
@@ -25,6 +25,14 @@ const MAX_SOURCE_RANGES: usize = 128;
 const OWN_NAMES: [&str; 5] = ["openelb", "ironlb", LOAD_BALANCER_CLASS, "porter", "porterlb"];
 
 const OPENELB_REQUESTS: [&str; 3] = [annotation::WANTED_ADDRESS, annotation::WANTED_EIP, annotation::PROTOCOL];
+
+/// The prefixes of which ironlb knows every annotation, each with the one that a controller writes. MetalLB's are in
+/// its `controller/service.go`.
+const CHECKED_PREFIXES: [(&str, &str); 3] = [
+    ("metallb.universe.tf/", "metallb.universe.tf/ip-allocated-from-pool"),
+    ("metallb.io/", "metallb.io/ip-allocated-from-pool"),
+    ("ironlb.io/", annotation::ALLOCATION),
+];
 
 const OWN_CONDITIONS: [&str; 6] = [
     condition::ADDRESS_ASSIGNED,
@@ -96,7 +104,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         id,
     };
 
-    report_unknown_annotation(meta, &mut problems);
+    report_unknown_annotations(meta, &mut problems);
     requests::read(meta, spec, &mut read, &mut problems);
     if let Some(of_calico) = calico_request(meta) {
         read.details.get_or_insert_default().of_calico = of_calico;
@@ -149,18 +157,18 @@ fn wanted_protocol(meta: &ObjectMeta, problems: &mut Problems) -> Option<Announc
     }
 }
 
-/// Reports only the first one, because a tenant chooses their number.
-fn report_unknown_annotation(meta: &ObjectMeta, problems: &mut Problems) {
-    const FOR_USERS: [&str; 4] =
-        [annotation::ADDRESSES, annotation::EIP, annotation::SHARING_KEY, annotation::ANNOUNCE];
-    let names = meta.annotations.iter().flatten().map(|(name, _)| name.as_str());
-    let mut own = names.filter(|name| name.starts_with("ironlb.io/") && *name != annotation::ALLOCATION);
-    if let Some(name) = own.find(|name| !FOR_USERS.contains(name)) {
-        problems.report_no_effect(
-            &metadata::annotation_path(name),
-            true,
-            &format!("the supported annotations are {}", FOR_USERS.join(", ")),
-        );
+/// Reports only the first one of each prefix, because a tenant chooses their number.
+fn report_unknown_annotations(meta: &ObjectMeta, problems: &mut Problems) {
+    for (prefix, written) in CHECKED_PREFIXES {
+        let mut names = meta.annotations.iter().flatten().map(|(name, _)| name.as_str());
+        let is_known = |name: &str| name == written || name == annotation::ANNOUNCE || Request::is_annotation(name);
+        if let Some(name) = names.find(|name| name.starts_with(prefix) && !is_known(name)) {
+            let requests = [Request::Addresses, Request::Eip, Request::SharingKey].map(Request::annotations);
+            let all = requests.into_iter().flatten().map(|(_, name)| name).chain([annotation::ANNOUNCE]);
+            let supported = Vec::from_iter(all.filter(|name| name.starts_with(prefix))).join(", ");
+            let why = format!("the supported annotations are {supported}");
+            problems.report_no_effect(&metadata::annotation_path(name), true, &why);
+        }
     }
 }
 

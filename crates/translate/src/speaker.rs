@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_api as api;
+use ironlb_model::well_known::PLANNED_END;
 use ironlb_model::{
     Asn, BgpReport, BgpSummary, BlockedPath, InterfaceName, IpFamily, Issue, LanReport, MacAddr, NodeName, NodeSession,
     ObjectRef, ReportedConflict, ReportedInterface, RouterIdentity, ServiceId, SpeakerReport, SpeakerSummary, Taken,
@@ -335,7 +336,9 @@ fn families(session: &api::SpeakerSession) -> BTreeSet<IpFamily> {
 #[must_use]
 pub fn why_down(session: &api::SpeakerSession) -> Option<String> {
     match (&session.last_error, &session.last_end) {
-        (Some(error), Some(end)) if error != end => Some(format!("{error}; the last session ended: {end}")),
+        (Some(error), Some(end)) if error != end.trim_end_matches(PLANNED_END) => {
+            Some(format!("{error}; the last session ended: {end}"))
+        }
         (error, end) => error.clone().or_else(|| end.clone()),
     }
 }

@@ -90,6 +90,14 @@ impl Process {
         usage::cpu_time(self.process.id())
     }
 
+    /// The wake-ups of all threads so far.
+    ///
+    /// # Errors
+    /// The process has ended.
+    pub fn wake_ups(&self) -> Result<u64> {
+        usage::wake_ups(self.process.id())
+    }
+
     /// The resident memory.
     ///
     /// # Errors

@@ -34,6 +34,18 @@ pub fn memory(pid: u32) -> Result<Memory> {
     Ok(Memory { now: mib("VmRSS:")?, peak: mib("VmHWM:")? })
 }
 
+/// How often the threads of a process have gone to sleep. Each sleep ends with a wake-up.
+pub fn wake_ups(pid: u32) -> Result<u64> {
+    let mut sum = 0;
+    for thread in fs::read_dir(format!("/proc/{pid}/task")).with_context(|| format!("process {pid} has ended"))? {
+        // A thread may have ended since.
+        let status = fs::read_to_string(thread?.path().join("status")).unwrap_or_default();
+        let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+        sum += count.map_or(Ok(0), |count| count.trim().parse::<u64>())?;
+    }
+    Ok(sum)
+}
+
 fn read(pid: u32, file: &str) -> Result<String> {
     fs::read_to_string(format!("/proc/{pid}/{file}")).with_context(|| format!("process {pid} has ended"))
 }

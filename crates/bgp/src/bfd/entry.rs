@@ -15,7 +15,7 @@ pub(super) struct Entry {
     pub(super) path: Path,
     pub(super) setup: Setup,
     pub(super) sender: Sender,
-    bfd: BfdState,
+    pub(super) bfd: BfdState,
     since: Timestamp,
     downs: u64,
     last_down: Option<(StateChangeCause, Timestamp)>,

@@ -13,7 +13,7 @@ use ironlb_host::{CpuShare, clock};
 use ironlb_model::Timestamp;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
-use tracing::{debug, error, info, trace};
+use tracing::{debug, error, info, trace, warn};
 
 use super::datagram::DATAGRAM_BUFFER;
 use super::entry::Entry;
@@ -260,8 +260,12 @@ impl Worker {
 
                 let peer = &*entry.name;
                 let address = entry.path.remote;
+                // `entry.bfd` is the state that BGP sees. It is not `Down` if an operator has disabled the session.
+                let has_failed = from == State::Up && entry.bfd == BfdState::Down;
                 let cause = cause.category();
-                if from == State::Up || to == State::Up {
+                if has_failed {
+                    warn!(peer, %address, %from, %to, cause, "BFD session is down");
+                } else if from == State::Up || to == State::Up {
                     info!(peer, %address, %from, %to, cause, "BFD session state changed");
                 } else {
                     debug!(peer, %address, %from, %to, cause, "BFD session state changed");

@@ -3,7 +3,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_bgp_proto::codec::iana::{cease, error};
+use ironlb_bgp_proto::codec::iana::error;
 use ironlb_bgp_proto::codec::{MessageKind, Notification};
 use ironlb_bgp_proto::{COUNTED_AT_MOST, Counters, Down, DownReason, Negotiated, Notice, OwnAddresses, Peer, State};
 use ironlb_host::clock::now;
@@ -116,23 +116,21 @@ impl Report {
 
     pub(super) fn on_down(&mut self, down: &Down) {
         let retry_in = down.retry_at.map(|at| at.since(now()));
-        // While a peer is not reachable, each attempt ends here. `set_trouble` has already logged the error.
-        if down.was_up || down.sent.is_some() || self.status.trouble.is_none() {
-            let data = data_of_error(down);
-            info!(
-                peer = &*self.name,
-                reason = down.reason.category(),
-                error = %down.reason,
-                sent = down.sent.as_ref().map(tracing::field::display),
-                data = data.as_deref().map(Hex).map(tracing::field::display),
-                retry_in = retry_in.map(tracing::field::debug),
-                was_up = down.was_up,
-                "session is down"
-            );
+        let sent = down.sent.as_ref().map(tracing::field::display);
+        let data = data_of_error(down);
+        let data = data.as_deref().map(Hex).map(tracing::field::display);
+        let retry_in = retry_in.map(tracing::field::debug);
+        let (peer, reason, error) = (&*self.name, down.reason.category(), &down.reason);
+        if down.was_up && down.reason.is_failure() {
+            self.status.flaps += 1;
+            // A line of its own, so that failed attempts cannot use up its log limit.
+            warn!(peer, reason, %error, sent, data, retry_in, was_up = true, "session is down");
+        } else if down.was_up || down.sent.is_some() || self.status.trouble.is_none() {
+            // While a peer is not reachable, each attempt ends here. `set_trouble` has already logged that error.
+            info!(peer, reason, %error, sent, data, retry_in, was_up = down.was_up, "session is down");
         }
 
-        if down.was_up && is_failure(&down.reason) {
-            self.status.flaps += 1;
+        if down.was_up {
             self.status.last_end = Some(down.clone());
             self.status.last_end_at = Some(now());
         }
@@ -353,17 +351,6 @@ fn is_rejected_open(down: &Down) -> bool {
     down.notification().is_some_and(|notification| notification.code == error::OPEN)
 }
 
-/// False if this node ended the session because of its settings, or if the peer kept the other connection of a collision.
-fn is_failure(reason: &DownReason) -> bool {
-    match reason {
-        DownReason::Stopped(_) | DownReason::Reconfigured | DownReason::Collision => false,
-        DownReason::NotificationReceived(notification) => {
-            (notification.code, notification.subcode) != (error::CEASE, cease::COLLISION_RESOLUTION)
-        }
-        _ => true,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::{Error, ErrorKind};
@@ -396,12 +383,14 @@ mod tests {
     }
 
     #[test]
-    fn edit_of_the_own_settings_is_no_flap() {
+    fn edit_of_the_own_settings_is_no_flap_but_the_last_end() {
         let mut report = Report::new("r".into(), Arc::new(SharedStatus::new()));
-        for (reason, flaps) in [(DownReason::Reconfigured, 0), (DownReason::HoldTimerExpired, 1)] {
-            report.on_down(&Down { reason, sent: None, was_up: true, retry_at: None });
+        for (reason, flaps) in
+            [(DownReason::Reconfigured, 0), (DownReason::HoldTimerExpired, 1), (DownReason::Reconfigured, 1)]
+        {
+            report.on_down(&Down { reason: reason.clone(), sent: None, was_up: true, retry_at: None });
             assert_eq!(report.status.flaps, flaps);
-            assert_eq!(report.status.last_end.is_some(), flaps > 0);
+            assert_eq!(report.status.last_end.as_ref().map(|end| &end.reason), Some(&reason));
         }
     }
 

@@ -170,3 +170,18 @@ async fn end_of_a_session_has_the_data_of_a_notification_about_a_message() {
         assert_eq!(ends.iter().any(|line| line.contains("data=c02000")), has_data, "{peer}: {ends:#?}");
     }
 }
+
+#[tokio::test]
+async fn only_an_unplanned_end_of_a_session_is_a_warning() {
+    let (bgp, router) = established("lost", 10).await;
+    drop(router);
+    until_session(&bgp, "lost", "the end", |session| session.flaps > 0).await;
+    assert_logged("lost", "WARN", "session is down");
+
+    let (bgp, _router) = established("edited", 11).await;
+    let edited = session((address(TEST, 0), 65001), (address(TEST, 11), 65003));
+    bgp.configure(setup(None, &[("edited", &edited)]));
+    until_session(&bgp, "edited", "the end", |session| session.last_end.is_some()).await;
+    assert_logged("edited", "INFO", "session is down");
+    assert_eq!(lines("edited", "WARN"), [""; 0]);
+}

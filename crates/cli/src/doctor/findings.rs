@@ -11,7 +11,7 @@ use crate::output::Screen;
 use crate::tone::Tone;
 
 /// The exit code if something could not be checked and no error was found. 2 is a wrong command line.
-const NOT_KNOWN: u8 = 3;
+pub(crate) const NOT_KNOWN: u8 = 3;
 
 /// How far the connection test got.
 #[derive(Debug, Clone, Default)]
@@ -109,7 +109,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    pub(super) fn new(found: Vec<ObjectFinding>) -> Self {
+    pub(crate) fn new(found: Vec<ObjectFinding>) -> Self {
         Self::with_test(found, Test::Off)
     }
 

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::cluster::Running;
-use crate::status::wait;
+use crate::status::wait::wait;
 
 fn typed<T: DeserializeOwned>(object: &Value) -> T {
     T::deserialize(object).unwrap_or_else(|error| panic!("{error}: {object}"))
@@ -583,7 +583,8 @@ async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
         code: u8,
     }
 
-    // Each letter is one look: `w` is well, `a` has advice, `f` has a problem, and `u` lacks a part.
+    // Each letter is one look: `w` is well, `a` has advice, `f` has a problem, `t` has a tenant's
+    // problem, `u` lacks a part, and `x` has no API server.
     for Row { timeout, looks, code } in [
         Row { timeout: 0, looks: "w", code: 0 },
         Row { timeout: 0, looks: "f", code: 1 },
@@ -591,22 +592,34 @@ async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
         Row { timeout: 60, looks: "wfww", code: 0 },
         Row { timeout: 4, looks: "wff", code: 1 },
         Row { timeout: 4, looks: "uuu", code: 3 },
+        Row { timeout: 60, looks: "wxww", code: 0 },
+        Row { timeout: 4, looks: "xxx", code: 3 },
+        Row { timeout: 60, looks: "tt", code: 0 },
     ] {
         let mut rest = looks.chars();
-        let read = async || match rest.next().expect("one look too many") {
-            'w' => facts(&json!({})),
-            'a' => facts(&with_session(&json!({"bfd": null}))),
-            'f' => facts(&json!({"Speaker n1": null})),
-            _ => {
-                let mut facts = facts(&json!({}));
-                facts.installation.missing.push(missing(Part::Services));
-                facts
-            }
+        let read = async || {
+            Ok(match rest.next().expect("one look too many") {
+                'w' => facts(&json!({})),
+                'a' => facts(&with_session(&json!({"bfd": null}))),
+                'f' => facts(&json!({"Speaker n1": null})),
+                't' => {
+                    let typo = json!({"metadata": {"annotations": {"ironlb.io/eip": "typo"}}, "status": null});
+                    let facts = facts(&json!({"Service web": typo}));
+                    assert_eq!(examine(&facts).problems(), ["EipNotFound"]);
+                    facts
+                }
+                'x' => return Err(Unreachable { server: String::new(), error: String::new() }),
+                _ => {
+                    let mut facts = facts(&json!({}));
+                    facts.installation.missing.push(missing(Part::Services));
+                    facts
+                }
+            })
         };
 
-        let (_, found) = wait(Duration::from_secs(timeout), read).await;
+        let last = wait(Duration::from_secs(timeout), read).await;
 
-        assert_eq!(found.exit_code(), code, "{looks}");
+        assert_eq!(last.map_or(NOT_KNOWN, |(_, gate)| gate.awaited.exit_code()), code, "{looks}");
         assert_eq!(rest.next(), None, "{looks}");
     }
 }

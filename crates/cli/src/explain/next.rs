@@ -8,6 +8,9 @@ use ironlb_model::{ConditionStatus, IpFamily, Reason};
 
 use crate::explain::{Page, words};
 
+/// The only step if all is well.
+pub(super) const NOTHING: &str = "nothing";
+
 /// What the user can do next. The most urgent step is first. Never empty.
 pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     let mut steps = Vec::new();
@@ -39,7 +42,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     }
 
     if steps.is_empty() {
-        steps.push("nothing".to_owned());
+        steps.push(NOTHING.to_owned());
     }
     steps
 }

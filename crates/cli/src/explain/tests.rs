@@ -422,7 +422,12 @@ fn parsed(line: &str) -> Result<Query, String> {
 #[test]
 fn address_is_an_ip_address_without_a_port() {
     assert_eq!(parsed("address FD00:0::1"), Ok(Query::Address(ip("fd00::1"))));
-    assert!(parsed("address 10.0.0.1:80").unwrap_err().contains("without a port"));
+    for bare in ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.1 -o yaml"] {
+        assert_eq!(parsed(bare), Ok(Query::Address(ip("10.0.0.1"))), "{bare}");
+    }
+    for wrong in ["address 10.0.0.1:80", "10.0.0.1:80", "10.0.0.1/32", "fd00::/64"] {
+        assert!(parsed(wrong).unwrap_err().contains("without a port"), "{wrong}");
+    }
 }
 
 #[test]
@@ -485,14 +490,12 @@ fn the_namespace_is_in_the_name_or_in_a_flag() {
 #[test]
 fn the_error_for_a_missing_service_names_similar_services() {
     let id = ServiceId::new("shop", "wbe");
-    let message = nothing_to_explain(&id, &objects(&[web("", "", "")]), &[], "https://localhost");
+    let message = nothing_to_explain(&id, &objects(&[web("", "", "")]), &[]);
     assert_eq!(message, "there is no Service shop/wbe; similar LoadBalancer Services: shop/web");
     let missing =
         |is_forbidden| Missing { part: Part::Services, error: "why".to_owned(), is_forbidden, is_not_found: false };
-    let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(true)], "https://localhost");
+    let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(true)]);
     assert!(message.contains("not allowed to get services in namespace shop"), "{message}");
-    let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(false)], "https://localhost");
-    assert_eq!(message, "cannot read the Services at https://localhost: why");
 }
 
 #[test]
@@ -533,7 +536,7 @@ fn a_condition_without_a_message_ends_with_its_reason() {
 /// The Services `web` and `other` have 10.0.0.1, and `web` has no pods.
 fn with_shared_address() -> Snapshot {
     let request = ", loadBalancerIP: 10.0.0.1";
-    let other = service("shop", "other", "", request, HELD).replace("port: 80", "port: 81");
+    let other = service("shop", "other", ", ironlb.io/sharing-kye: x", request, HELD).replace("port: 80", "port: 81");
     let owner = speaker("n1", "{vip: 10.0.0.1, interface: eth0}", "");
     objects(&[web("", request, HELD), other, default_eip("pool", "10.0.0.1-10.0.0.2"), node("n1"), owner, slice("")])
 }
@@ -543,4 +546,26 @@ fn missing_pods_of_a_sharer_are_the_next_step() {
     let text = page(&with_shared_address());
 
     assert!(text.contains("NoEndpoints: no pod is ready"), "{text}");
+}
+
+#[test]
+fn address_with_several_services_has_one_page() {
+    let cluster = with_shared_address();
+    let services = services_with(ip("10.0.0.1"), &cluster);
+    let (explanations, running) = (explain_without_searches(&cluster, &services, ExcludeLabel::default()), running());
+    let page = |explanation| Page { explanation, running: &running, leader: None, missing: &[] };
+    let pages: Vec<_> = explanations.iter().map(page).collect();
+
+    insta::assert_snapshot!(shared::render(ip("10.0.0.1"), &pages).to_string());
+    insta::assert_snapshot!("one_service_as_json", crate::output::json_text(&json::render(&pages[..1])));
+}
+
+#[test]
+fn long_list_of_eips_is_cut_after_those_that_were_tried() {
+    let mut all: Vec<_> = (1..=30).map(|n| default_eip(&format!("a{n}"), &format!("10.0.{n}.1"))).collect();
+    all.extend([default_eip("z", "10.0.0.1"), web("", ", loadBalancerIP: 10.0.0.1", "")]);
+
+    let text = page(&objects(&all));
+
+    assert!(text.contains("allocates 10.0.0.1") && text.contains("and 11 more"), "{text}");
 }

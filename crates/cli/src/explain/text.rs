@@ -1,14 +1,14 @@
 //! The text output.
 
-use ironlb_diagnose::{VipReport, counted};
-use ironlb_ipam::LostAddress;
+use ironlb_diagnose::{VipReport, counted, named};
+use ironlb_ipam::{EipFinding, EipReport, LostAddress};
 use ironlb_k8s::time::api_time;
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, Endpoints, IngressAddress, IpFamily, NodeName, Part, Reason};
 
 use crate::explain::{Page, next, words};
 use crate::output::Screen;
-use crate::table::Table;
+use crate::table::{MAX_LISTED, Table, with_rest};
 use crate::tone::Tone;
 
 /// How many nodes each list has. Chosen, because a screen has some forty lines, and most nodes have the same reason.
@@ -30,32 +30,46 @@ pub(crate) fn render(page: &Page<'_>) -> Screen {
     }
 
     screen.section("Conditions", conditions(page));
-    let problems =
-        explanation.issues.iter().map(|issue| format!("{} {}: {}", issue.object, issue.field, issue.message));
-    screen.section("Problems in objects", problems.map(|problem| (Tone::Bad, problem)));
+    screen.section("Problems in objects", problems(page).map(|problem| (Tone::Bad, problem)));
     screen.section("Left out", page.missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
 
     screen.section("Next", plain(next::steps(page)));
     screen
 }
 
-fn plain(lines: impl IntoIterator<Item = String>) -> impl Iterator<Item = (Tone, String)> {
+pub(super) fn plain(lines: impl IntoIterator<Item = String>) -> impl Iterator<Item = (Tone, String)> {
     lines.into_iter().map(|line| (Tone::Plain, line))
+}
+
+pub(super) fn problems<'p>(page: &Page<'p>) -> impl Iterator<Item = String> + use<'p> {
+    page.explanation.issues.iter().map(|issue| format!("{} {}: {}", issue.object, issue.field, issue.message))
 }
 
 /// The search for an address of each family, with every Eip.
 fn show_eips(screen: &mut Screen, page: &Page<'_>) {
     for search in &page.explanation.families {
         let mut table = Table::new(&["EIP", "MATCH", "IN USE", "RESULT"]);
-        for report in &search.eips {
+        let mut reports: Vec<&EipReport> = search.eips.iter().collect();
+        if reports.len() > MAX_LISTED {
+            reports.sort_by_key(|report| !was_tried(report));
+        }
+        for report in reports.into_iter().take(MAX_LISTED) {
             let offer = words::offer(report.offer).to_owned();
             let result = words::finding(report, search, &page.explanation.service);
             table.row(Tone::Plain, [report.eip.name.to_string(), offer, words::usage(report), result]);
         }
 
-        let eips = if search.eips.is_empty() { vec![(Tone::Bad, "there is no Eip".to_owned())] } else { table.lines() };
+        let eips = if search.eips.is_empty() {
+            vec![(Tone::Bad, "there is no Eip".to_owned())]
+        } else {
+            with_rest(table.lines(), search.eips.len())
+        };
         screen.section(&words::search(search, page), plain(search.lost.as_ref().map(lost_address)).chain(eips));
     }
+}
+
+fn was_tried(report: &EipReport) -> bool {
+    matches!(report.finding, EipFinding::Holds(_) | EipFinding::Gives(_) | EipFinding::Refused(_))
 }
 
 fn lost_address(lost: &LostAddress) -> String {
@@ -94,7 +108,7 @@ fn vip(report: &VipReport) -> String {
     if let Some(first) = &vip.shared_with {
         text.push_str(&format!(", shared with Service {first}, which had it first"));
     } else if !report.others.is_empty() {
-        text.push_str(&format!(", shared with Service {}", words::list(&report.others)));
+        text.push_str(&format!(", shared with Service {}", named(report.others.iter())));
     }
     if let Some(conflict) = &report.conflict {
         text.push_str(&format!(", also claimed by another host: {}, detected by node {}", conflict.mac, conflict.node));
@@ -103,8 +117,9 @@ fn vip(report: &VipReport) -> String {
 }
 
 fn announced(page: &Page<'_>) -> Vec<String> {
+    let endpoints = format!("endpoints: {}", endpoints(page));
     if !page.knows_speakers() {
-        return vec!["unknown: cannot read the speakers' reports".to_owned(), endpoints(page)];
+        return vec!["unknown: cannot read the speakers' reports".to_owned(), endpoints];
     }
 
     let mut lines = Vec::new();
@@ -117,13 +132,13 @@ fn announced(page: &Page<'_>) -> Vec<String> {
         lines.extend(by_nodes(report));
         lines.extend(preference(report));
     }
-    lines.push(endpoints(page));
+    lines.push(endpoints);
     lines
 }
 
 /// The node that answers for a vip and why it does, the nodes that advertise the vip, with their BgpPeers, and the
 /// nodes that do not announce the vip.
-fn by_nodes(report: &VipReport) -> Vec<String> {
+pub(super) fn by_nodes(report: &VipReport) -> Vec<String> {
     let vip = report.vip.address;
     let advertising = report.advertising.iter().map(|(node, peers)| {
         let peers: Vec<&String> = peers.iter().collect();
@@ -144,12 +159,7 @@ fn by_nodes(report: &VipReport) -> Vec<String> {
 /// The nodes that do not announce the vip, each with its reason.
 fn not_announcing_nodes(report: &VipReport) -> Vec<String> {
     let vip = report.vip.address;
-    let withheld = report.withheld.iter().map(|(node, why)| (node, why.reason.clone(), why.message.clone()));
-    let silent = report.silent.iter().map(|(node, why)| (node, why.reason().to_string(), why.to_string()));
-    let mut nodes: Vec<_> = withheld.chain(silent).collect();
-    nodes.sort();
-
-    let lines = nodes
+    let lines = words::not_announcing(report)
         .into_iter()
         .map(|(node, reason, why)| format!("{vip} {} by node {node}: {reason}: {why}", negation(report, node)));
     limit_nodes(lines, &format!("{vip} not announced by"))
@@ -167,7 +177,7 @@ fn negation(report: &VipReport, node: &NodeName) -> &'static str {
 }
 
 /// The preferred owners of a vip. `None` if its Eip prefers no node.
-fn preference(report: &VipReport) -> Option<String> {
+pub(super) fn preference(report: &VipReport) -> Option<String> {
     let groups: Vec<&Vec<NodeName>> = report.preferred.iter().filter(|nodes| !nodes.is_empty()).collect();
     let best = groups.first()?;
     let order: Vec<String> = groups.iter().map(|nodes| words::list(nodes)).collect();
@@ -188,9 +198,9 @@ fn limit_nodes(mut lines: impl ExactSizeIterator<Item = String>, begins: &str) -
     shown
 }
 
-fn endpoints(page: &Page<'_>) -> String {
+pub(super) fn endpoints(page: &Page<'_>) -> String {
     if page.lacks(Part::Endpoints) {
-        return "endpoints: unknown".to_owned();
+        return "unknown".to_owned();
     }
     let none = Endpoints::default();
     let all = page.explanation.endpoints.as_deref().unwrap_or(&none);
@@ -201,7 +211,7 @@ fn endpoints(page: &Page<'_>) -> String {
     nodes.sort_unstable();
     nodes.dedup();
     let places = if nodes.is_empty() { String::new() } else { format!(", on {}", nodes.join(", ")) };
-    format!("endpoints: {ready} of {total} ready{places}")
+    format!("{ready} of {total} ready{places}")
 }
 
 /// The conditions of the Service, and those that the controller will change.

@@ -1,8 +1,9 @@
 //! The texts for the enums of a decision.
 
 use ironlb_api::names::annotation;
+use ironlb_diagnose::VipReport;
 use ironlb_ipam::{AddressSearch, EipFinding, EipReport, NotOffered, NotOurs, Offer, RefusalCause, Sought};
-use ironlb_model::{FamilyPolicy, IpFamily, OptIn, SelectionRule, Service, ServiceSelection, Settings};
+use ironlb_model::{FamilyPolicy, IpFamily, NodeName, OptIn, SelectionRule, Service, ServiceSelection, Settings};
 
 use crate::explain::Page;
 
@@ -217,6 +218,15 @@ fn not_offered(why: NotOffered, report: &EipReport) -> String {
             format!("its protocol is {}, and the Service requests another", report.eip.protocols())
         }
     }
+}
+
+/// The nodes that do not announce the vip, in order, each with its reason and a message.
+pub(crate) fn not_announcing(report: &VipReport) -> Vec<(&NodeName, String, String)> {
+    let withheld = report.withheld.iter().map(|(node, why)| (node, why.reason.clone(), why.message.clone()));
+    let silent = report.silent.iter().map(|(node, why)| (node, why.reason().to_string(), why.to_string()));
+    let mut nodes: Vec<_> = withheld.chain(silent).collect();
+    nodes.sort();
+    nodes
 }
 
 /// The values with commas between them.

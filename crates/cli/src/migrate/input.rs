@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use ironlb_k8s::client::WatchError;
 use ironlb_k8s::read_once::raw;
 use ironlb_migrate::documents::File;
@@ -27,12 +27,16 @@ const KINDS: [(&str, &str, &[&str]); 8] = [
     ("FRRConfiguration", "frrconfigurations", &["frrk8s.metallb.io/v1beta1"]),
 ];
 
+/// The limit for all files together. Chosen: 10,000 Services with their `managedFields` have about 50 MB.
+const MAX_MEGABYTES: u64 = 250;
+
 /// Reads what `kubectl apply -f` reads: files, and the manifests of a directory without its subdirectories.
 pub(super) fn files(paths: &[PathBuf], notes: &Notes) -> anyhow::Result<Vec<File>> {
     let mut files = Vec::new();
+    let mut bytes_left = MAX_MEGABYTES * 1_000_000;
     for path in paths {
         if !path.is_dir() {
-            files.push(file(path)?);
+            files.push(file(path, &mut bytes_left)?);
             continue;
         }
 
@@ -47,7 +51,7 @@ pub(super) fn files(paths: &[PathBuf], notes: &Notes) -> anyhow::Result<Vec<File
             }
 
             if entry.is_file() && [".yaml", ".yml", ".json", "kustomization"].iter().any(|end| name.ends_with(end)) {
-                files.push(file(&entry)?);
+                files.push(file(&entry, &mut bytes_left)?);
             } else {
                 let text = "skipped, because -f reads only YAML and JSON files and ignores subdirectories";
                 notes.add(Level::Loss, None, format!("{}: {text}", entry.display()));
@@ -61,10 +65,22 @@ fn sorted_entries(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
     fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
 }
 
-fn file(path: &Path) -> anyhow::Result<File> {
+fn file(path: &Path, bytes_left: &mut u64) -> anyhow::Result<File> {
     let mut bytes = Vec::new();
-    let read = if path == Path::new("-") { io::stdin().read_to_end(&mut bytes).map(|_| bytes) } else { fs::read(path) };
-    let bytes = read.with_context(|| format!("cannot read {}", path.display()))?;
+    // Pipes and devices do not tell their size, so only reading shows it.
+    let mut read = |source: &mut dyn io::Read| source.take(*bytes_left + 1).read_to_end(&mut bytes);
+    let size = if path == Path::new("-") {
+        read(&mut io::stdin())
+    } else {
+        fs::File::open(path).and_then(|mut file| read(&mut file))
+    };
+    let size = u64::try_from(size.with_context(|| format!("cannot read {}", path.display()))?)?;
+    ensure!(
+        size <= *bytes_left,
+        "with {}, the input exceeds the limit of {MAX_MEGABYTES} MB: pass only MetalLB's manifests",
+        path.display()
+    );
+    *bytes_left -= size;
     Ok(File { path: path.to_owned(), text: decoded(&bytes) })
 }
 
@@ -159,7 +175,7 @@ fn namespace_of(objects: &[Value], speakers: &[Value]) -> anyhow::Result<String>
 
 /// `None` if the cluster does not have the kind.
 async fn list(client: &Client, kind: &str, path: &str) -> anyhow::Result<Option<Vec<Value>>> {
-    match raw::list(client, path, ListParams::default(), |_| true).await {
+    match raw::list(client, path, ListParams::default(), Some).await {
         Ok(mut objects) => {
             // The items of a list of a built-in kind lack the field.
             objects.iter_mut().for_each(|object| object["kind"] = kind.into());
@@ -205,6 +221,21 @@ mod tests {
         let skipped: Vec<_> =
             notes.sorted().iter().map(|note| top.join(note.text.split(": ").next().unwrap())).collect();
         assert_eq!(skipped, [top.join("c.yaml.j2"), top.join("off")]);
+    }
+
+    #[test]
+    fn input_above_the_limit_is_refused() {
+        let temp = tempfile::tempdir().unwrap();
+        let sparse = |name: &str| {
+            fs::File::create(temp.path().join(name)).unwrap().set_len(130_000_000).unwrap();
+            temp.path().join(name)
+        };
+
+        for paths in [vec![sparse("a.yaml"), sparse("b.yaml")], vec![temp.path().into()], vec!["/dev/zero".into()]] {
+            let error = files(&paths, &Notes::default()).err().map(|error| error.to_string());
+
+            assert!(error.as_ref().is_some_and(|error| error.contains("limit of 250 MB")), "{paths:?}: {error:?}");
+        }
     }
 
     #[test]

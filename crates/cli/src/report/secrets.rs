@@ -29,45 +29,66 @@ pub(super) enum Content {
     Text(String),
     Json(Value),
     /// Objects of the API server.
-    Objects(Vec<Value>),
+    Objects(Vec<Object>),
     /// A policy file. It may be a whole configuration of GoBGP, with the passwords of its neighbors.
     Policy(String),
 }
 
-/// The text of each file, without secrets and without control characters.
-pub(super) fn redact(mut collected: Collected) -> Vec<(String, String)> {
-    number_sharing_keys(&mut collected);
+/// An object as compact JSON, because a [`Value`] needs ten times as much memory.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Object(Box<str>);
+
+impl From<Value> for Object {
+    fn from(value: Value) -> Self {
+        Self(value.to_string().into())
+    }
+}
+
+impl Object {
+    fn parse(&self) -> Value {
+        serde_json::from_str(&self.0).unwrap_or_default()
+    }
+}
+
+/// The number of each sharing key so far.
+type KeyNumbers = BTreeMap<String, usize>;
+
+/// The text of each file, without secrets and without control characters. Only one text is in memory at a time.
+pub(super) fn redact(collected: Collected) -> impl Iterator<Item = (String, String)> {
     let passwords = passwords(&collected);
-    collected.into_iter().map(|(name, content)| (name, redact_content(content, &passwords))).collect()
+    let mut numbers = KeyNumbers::new();
+    collected.into_iter().map(move |(name, content)| (name, redact_content(content, &passwords, &mut numbers)))
 }
 
 /// Equal keys get equal numbers, in the order of their first use. A hash would let a reader test guesses.
-fn number_sharing_keys(collected: &mut Collected) {
-    let mut numbers: BTreeMap<String, usize> = BTreeMap::new();
-    for (_, content) in collected {
-        let Content::Objects(objects) = content else { continue };
-        for annotations in objects.iter_mut().filter_map(|object| object.pointer_mut("/metadata/annotations")) {
-            for (_, name) in Request::SharingKey.annotations() {
-                // The controller also ignores an empty key, and the spaces around a key.
-                if let Some(Value::String(key)) = annotations.get_mut(name)
-                    && !key.trim().is_empty()
-                {
-                    let next = numbers.len() + 1;
-                    *key = format!("key-{}", numbers.entry(key.trim().to_owned()).or_insert(next));
-                }
-            }
+fn number_sharing_keys(object: &mut Value, numbers: &mut KeyNumbers) {
+    let Some(annotations) = object.pointer_mut("/metadata/annotations") else { return };
+    for (_, name) in Request::SharingKey.annotations() {
+        // The controller also ignores an empty key, and the spaces around a key.
+        if let Some(Value::String(key)) = annotations.get_mut(name)
+            && !key.trim().is_empty()
+        {
+            let next = numbers.len() + 1;
+            *key = format!("key-{}", numbers.entry(key.trim().to_owned()).or_insert(next));
         }
     }
 }
 
-fn redact_content(content: Content, passwords: &[String]) -> String {
+fn redact_content(content: Content, passwords: &[String], numbers: &mut KeyNumbers) -> String {
     match content {
         Content::Text(text) => redact_text(&text, passwords),
         Content::Json(value) => redact_json(value, passwords),
-        Content::Objects(mut objects) => {
-            objects.iter_mut().for_each(clear_secret_fields);
-            objects.iter_mut().for_each(clear_images);
-            redact_json(objects.into(), passwords)
+        Content::Objects(objects) => {
+            let mut list = "[".to_owned();
+            for (position, object) in objects.into_iter().enumerate() {
+                let mut object = object.parse();
+                number_sharing_keys(&mut object, numbers);
+                clear_secret_fields(&mut object);
+                clear_images(&mut object);
+                list.push_str(if position == 0 { "" } else { "," });
+                list.push_str(&redact_json(object, passwords));
+            }
+            list + "]\n"
         }
         Content::Policy(text) => match ironlb_translate::policy("", &text).0 {
             Some(policy) => redact_text(&format!("{policy:#?}"), passwords),
@@ -94,8 +115,8 @@ fn passwords(collected: &Collected) -> Vec<String> {
     for (_, content) in collected {
         match content {
             Content::Objects(objects) => {
-                for peer in objects.iter().filter(|object| object["kind"] == "BgpPeer") {
-                    find_passwords(peer, &mut found);
+                for peer in objects.iter().map(Object::parse).filter(|object| object["kind"] == "BgpPeer") {
+                    find_passwords(&peer, &mut found);
                 }
             }
             // By lines, because the file may be invalid.
@@ -228,6 +249,10 @@ mod tests {
 
     use super::*;
 
+    fn objects(values: Vec<Value>) -> Content {
+        Content::Objects(values.into_iter().map(Object::from).collect())
+    }
+
     #[test]
     fn no_place_keeps_its_secret_and_the_rest_stays() {
         let applied = json!({"spec": {"conf": {"authPassword": "SECRET-applied"}}}).to_string();
@@ -258,7 +283,7 @@ mod tests {
             format!("{} SECRET-applied SECRET-status SECRET-policy SECRET-broken \u{1b}[2J up", json!("SECRET\"spec"));
 
         let collected = [
-            Content::Objects(vec![peer, pod, service]),
+            objects(vec![peer, pod, service]),
             Content::Policy(policy.to_owned()),
             Content::Policy("auth-password = \"SECRET-broken\n".to_owned()),
             Content::Text(log),
@@ -266,7 +291,7 @@ mod tests {
         ];
 
         let files = redact(collected.map(|content| (String::new(), content)).into());
-        let all: String = files.into_iter().map(|(_, text)| text).collect();
+        let all: String = files.map(|(_, text)| text).collect();
 
         assert!(!all.contains("SECR") && !all.contains('\u{1b}'), "{all}");
         for kept in [
@@ -288,7 +313,7 @@ mod tests {
     fn images_of_a_node_are_removed() {
         let node = json!({"status": {"images": [{"names": ["registry.example/payroll:1"]}]}});
 
-        let files = redact(vec![(String::new(), Content::Objects(vec![node]))]);
+        let files: Vec<_> = redact(vec![(String::new(), objects(vec![node]))]).collect();
 
         assert!(!files[0].1.contains("payroll"), "{files:?}");
     }
@@ -299,7 +324,11 @@ mod tests {
             let annotations = Request::SharingKey.annotations().zip(keys);
             annotations.map(|((_, name), key)| json!({"metadata": {"annotations": {name: key}}})).collect()
         };
-        let files = redact(vec![(String::new(), Content::Objects(services(["web", "dns", " web", "", "key-1"])))]);
-        assert_eq!(files[0].1, json_text(&services(["key-1", "key-2", "key-1", "", "key-3"]).into()));
+        let (_, text) =
+            redact(vec![(String::new(), objects(services(["web", "dns", " web", "", "key-1"])))]).next().unwrap();
+        assert_eq!(
+            serde_json::from_str::<Vec<Value>>(&text).unwrap(),
+            services(["key-1", "key-2", "key-1", "", "key-3"])
+        );
     }
 }

@@ -1,9 +1,10 @@
 //! The JSON output. Fields may be added and never change their meaning. A part that the user may not read is null.
 
+use ironlb_diagnose::Capacity;
 use ironlb_model::{BgpConf, BgpPeer, Condition, Eip, Leader, Missing, NodeName, Part, Snapshot, SpeakerReport};
 use serde_json::{Value, json};
 
-use super::{Lacking, NodeState, Served, by_node, conf_problem, peer_problem, speaker_state};
+use super::{Lacking, NodeState, Served, by_node, conf_problem, eip_usage, peer_problem, speaker_state};
 use crate::cluster::Running;
 
 pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
@@ -38,7 +39,7 @@ pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Lea
         "speakers": if_readable(Part::Speakers, speakers.collect()),
         "bgpConfs": if_readable(Part::BgpConfs, snapshot.bgp_confs.values().map(|conf| bgp_conf(snapshot, conf)).collect()),
         "bgpPeers": if_readable(Part::BgpPeers, snapshot.bgp_peers.values().map(|peer| bgp_peer(snapshot, peer)).collect()),
-        "eips": if_readable(Part::Eips, snapshot.eips.values().map(|eip| self::eip(eip)).collect()),
+        "eips": if_readable(Part::Eips, eip_usage(snapshot, missing).iter().map(eip).collect()),
         "services": if_readable(Part::Services, services(&Served::of(snapshot, missing))),
         "leftOut": missing.iter().map(left_out).collect::<Vec<_>>(),
     })
@@ -88,12 +89,16 @@ fn lease(leader: &Leader) -> Value {
     })
 }
 
-fn eip(eip: &Eip) -> Value {
+fn eip((eip, families): &(&Eip, Vec<Capacity>)) -> Value {
+    let families = families.iter().map(|one| {
+        json!({"family": one.family.to_string(), "used": one.used, "total": i64::try_from(one.size).unwrap_or(i64::MAX)})
+    });
     json!({
         "name": eip.name.to_string(),
         "protocol": eip.protocols(),
         "used": eip.status.usage,
         "total": eip.status.pool_size,
+        "families": families.collect::<Vec<_>>(),
         "conditions": eip.status.conditions.iter().map(condition).collect::<Vec<_>>(),
     })
 }
@@ -102,7 +107,7 @@ fn lacking((service, condition): &Lacking) -> Value {
     json!({"service": service.to_string(), "reason": condition.reason, "message": condition.message})
 }
 
-fn condition(condition: &Condition) -> Value {
+pub(crate) fn condition(condition: &Condition) -> Value {
     json!({
         "type": condition.kind,
         "status": condition.status.as_str(),
@@ -111,6 +116,6 @@ fn condition(condition: &Condition) -> Value {
     })
 }
 
-fn left_out(missing: &Missing) -> Value {
+pub(crate) fn left_out(missing: &Missing) -> Value {
     json!({"permission": missing.part.permission(), "error": missing.error, "forbidden": missing.is_forbidden})
 }

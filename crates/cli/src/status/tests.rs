@@ -34,8 +34,12 @@ fn with_service(snapshot: &mut Snapshot, name: &str, requested: &str, is_held: b
 }
 
 fn with_eip(snapshot: &mut Snapshot, name: &str, usage: u8, conditions: &[Value]) {
+    let address = match name {
+        "good" => "10.0.0.0/30,fd00::/112".to_owned(),
+        _ => format!("10.0.{}.0/30", snapshot.eips.len() + 1),
+    };
     let object = json!({
-        "metadata": {"name": name}, "spec": {"address": "10.0.0.0/30", "protocol": "layer2"},
+        "metadata": {"name": name}, "spec": {"address": address, "protocol": "layer2"},
         "status": {"usage": usage, "poolSize": 4, "conditions": conditions},
     });
     let (eip, _) = translate::eip(&serde_json::from_value(object).unwrap());
@@ -154,7 +158,7 @@ fn long_lists_are_cut_and_counted() {
         with_service(&mut cluster, &format!("s{n:02}"), "10.9.9.9", false);
     }
     let text = render(&cluster, &running(1), None, &[]).to_string();
-    assert!(text.contains("0 of 27 have all their addresses") && text.contains("  and 7 more\n"), "{text}");
+    assert!(text.contains("0 of 27 have all their addresses") && text.contains("  and 7 more; "), "{text}");
     assert!(text.contains("1 of 2 replicas ready; there is no leader, so no addresses are allocated"), "{text}");
 }
 

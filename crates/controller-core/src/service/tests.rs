@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use ironlb_model::{ConditionWrite, EipName, FamilyPolicy, OptIn, Settings, Snapshot};
 
 use super::*;
@@ -223,8 +225,9 @@ fn leaving_service_keeps_nothing_of_ironlb() {
 fn patch_of(snapshot: &Snapshot) -> Option<(ServicePatch, Vec<String>)> {
     let plan = planned(snapshot);
     let (one, verdict) = (&plan.services[0].service, &plan.services[0].verdict);
-    let wanted = project(one, verdict, &Announcers::new(snapshot), &RouteRestrictions::new(snapshot))?;
-    let (patch, events) = patch_service(one, verdict, &wanted, true)?;
+    let announcers = Announcers::new(snapshot);
+    let wanted = project(one, verdict, &announcers, &RouteRestrictions::new(snapshot))?;
+    let (patch, events) = patch_service(one, verdict, &wanted, &announcers, true)?;
     let events = events.iter().map(|e| format!("{:?} {}: {}", e.kind, e.reason, e.message)).collect();
     Some((patch, events))
 }
@@ -322,7 +325,7 @@ fn changed_announcement_causes_an_event() {
         add_speaker(&mut held, "n1", speaker, withheld);
         let Some((_, events)) = patch_of(&held) else { return vec!["nothing".to_owned()] };
         let service = after(&held);
-        held.services.insert(service.id.clone(), std::sync::Arc::new(service));
+        held.services.insert(service.id.clone(), Arc::new(service));
         events
     };
 
@@ -347,12 +350,12 @@ fn with_both_protocols_a_new_owner_causes_an_event_and_a_new_route_does_not() {
     let mut events = |owner: &str, advertising: &[&str]| {
         for node in ["n1", "n2"] {
             add_speaker(&mut held, node, if node == owner { &[("10.0.0.1", "eth0")] } else { &[] }, &[]);
-            let report = std::sync::Arc::make_mut(held.speakers.get_mut(&ironlb_model::NodeName::from(node)).unwrap());
+            let report = Arc::make_mut(held.speakers.get_mut(&ironlb_model::NodeName::from(node)).unwrap());
             report.bgp.advertised.extend(advertising.contains(&node).then(|| ip("10.0.0.1")));
         }
         let Some((_, events)) = patch_of(&held) else { return 0 };
         let service = after(&held);
-        held.services.insert(service.id.clone(), std::sync::Arc::new(service));
+        held.services.insert(service.id.clone(), Arc::new(service));
         events.len()
     };
     assert_eq!([events("n1", &["n1"]), events("n1", &["n1", "n2"]), events("n2", &["n1", "n2"])], [1, 0, 1]);
@@ -405,4 +408,36 @@ fn only_address_of_a_dual_stack_service_is_not_lost_to_a_request_if_it_is_cleare
     let plan = planned(&snapshot(&[eip("a", "10.0.0.1")], &[cleared, waiting]));
 
     assert_eq!(vips(&plan, "n/s"), ips(&["10.0.0.1"]));
+}
+
+#[test]
+fn one_event_says_why_an_address_has_moved() {
+    let own = |site: &mut Snapshot, node: &str, cause: Option<&str>| {
+        site.speakers.clear();
+        add_speaker(site, node, &[("10.0.0.1", "eth0")], &[]);
+        let taken = ironlb_model::Taken { cause: cause.map(str::to_owned), ..Default::default() };
+        Arc::make_mut(site.speakers.get_mut(&node.into()).unwrap()).taken.insert(ip("10.0.0.1"), taken);
+    };
+    for (cause, kind, why) in [
+        (Some("node n1 stopped responding"), "Warning", "because node n1 stopped responding"),
+        (Some("node n1 was drained"), "Normal", "because node n1 was drained"),
+        (Some("node n1 handed it over"), "Normal", "from node n1"),
+        (Some("no node answered for it"), "Normal", "from node n1"),
+        (None, "Normal", "from node n1"),
+    ] {
+        let mut site = snapshot(&[pool()], &[service("n/s")]);
+        own(&mut site, "n1", None);
+        settle(&mut site, &mut memory(), seconds(0));
+
+        own(&mut site, "n2", cause);
+        let (_, events) = patch_of(&site).unwrap();
+        assert_eq!(events, [format!("{kind} Layer2: node n2 answers on eth0; the address moved {why}")]);
+
+        // The owner still reports that cause when the condition changes for another reason.
+        settle(&mut site, &mut memory(), seconds(0));
+        add_speaker(&mut site, "n3", &[], &[("10.0.0.1", "NoArpReply", "no reply")]);
+        settle(&mut site, &mut memory(), seconds(0));
+        own(&mut site, "n2", cause);
+        assert_eq!(patch_of(&site).unwrap().1, ["Normal Layer2: node n2 answers on eth0"]);
+    }
 }

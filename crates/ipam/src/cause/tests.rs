@@ -118,7 +118,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::HeldAgainstReservation { address, eip: eip(), index: 3 },
         RefusalCause::HeldInOtherEip { address, eip: Some(eip()), named: "old".into() },
         RefusalCause::WrongFamily { eip: eip(), family },
-        RefusalCause::RequestUnreadable { text: "10.0.0.300".to_owned() },
+        RefusalCause::RequestUnreadable { problem: "\"10.0.0.300\" is not an IP address".to_owned() },
         RefusalCause::RequestWrongFamily { address },
         RefusalCause::RequestOutsideEip { address, eip: eip() },
         RefusalCause::RequestOutsideEveryEip { address },

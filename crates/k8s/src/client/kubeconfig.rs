@@ -18,6 +18,8 @@ pub(super) struct Found {
     pub(super) proxy: Option<Intercept>,
     /// The kubeconfig's files or the service account, for messages.
     pub(super) origin: String,
+    /// `None` for the service account.
+    pub(super) context: Option<String>,
 }
 
 /// Reads the kubeconfig. Only if it is missing or empty, uses the pod's service account, which can belong to another
@@ -32,11 +34,14 @@ pub(super) fn find(source: &Source) -> Result<Found, ConnectError> {
         return match Config::incluster() {
             // A pod never uses a proxy. Some clusters inject `HTTPS_PROXY` into all pods, and that proxy cannot reach a
             // ClusterIP.
-            Ok(config) => Ok(Found { config, proxy: None, origin: "the pod's service account".to_owned() }),
+            Ok(config) => {
+                Ok(Found { config, proxy: None, origin: "the pod's service account".to_owned(), context: None })
+            }
             Err(in_pod) => Err(ConnectError::NoCredentials { origin: origin(&paths), in_pod: Box::new(in_pod) }),
         };
     }
 
+    let context = context_name(&kubeconfig, source).cloned();
     let (config, cluster) = load(kubeconfig, source).map_err(|error| unusable(&paths, &error))?;
     // kube panics for a token that is no valid header.
     if config.auth_info.token.as_ref().is_some_and(|token| token.expose_secret().contains(char::is_control)) {
@@ -49,7 +54,7 @@ pub(super) fn find(source: &Source) -> Result<Found, ConnectError> {
         no_proxy: variable("NO_PROXY"),
     };
     let proxy = proxy::choose(&config.cluster_url, &cluster.proxy_url.unwrap_or_default(), &variables)?;
-    Ok(Found { config, proxy, origin: origin(&paths) })
+    Ok(Found { config, proxy, origin: origin(&paths), context })
 }
 
 /// The name in upper case overrides the name in lower case.
@@ -154,10 +159,12 @@ fn unusable(paths: &[PathBuf], error: &KubeconfigError) -> ConnectError {
     ConnectError::Unusable { origin: origin(paths), problem: redact::kubeconfig(error) }
 }
 
+fn context_name<'a>(kubeconfig: &'a Kubeconfig, source: &'a Source) -> Option<&'a String> {
+    source.context.as_ref().or(kubeconfig.current_context.as_ref())
+}
+
 fn context_of(kubeconfig: &Kubeconfig, source: &Source) -> Result<Context, KubeconfigError> {
-    let Some(name) = source.context.as_ref().or(kubeconfig.current_context.as_ref()) else {
-        return Err(KubeconfigError::CurrentContextNotSet);
-    };
+    let name = context_name(kubeconfig, source).ok_or(KubeconfigError::CurrentContextNotSet)?;
     let named = kubeconfig.contexts.iter().find(|named| named.name == *name);
     named.and_then(|named| named.context.clone()).ok_or_else(|| KubeconfigError::LoadContext(name.clone()))
 }

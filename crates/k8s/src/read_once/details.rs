@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-use super::{ClusterView, list_all, list_selected, missing_part, objects_or_missing, ok_or_missing};
+use super::{ClusterView, list_all, list_selected, missing_part, objects_or_missing, ok_or_missing, silent_speakers};
 use crate::client::{WatchError, answered};
 use crate::poll::references::check_policy;
 use crate::search::other_load_balancers::{self, Forbidden};
@@ -50,7 +50,7 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     let (confs, peers, statuses, summaries, daemon_set, pods, services, others) = futures::join!(
         list_all::<BgpConfs>(client),
         list_all::<BgpPeers>(client),
-        list_all::<Statuses>(client),
+        speaker_statuses(client, &trusted.own),
         check_summaries(client),
         get_speaker_set(client, trusted),
         list_selected::<Pods>(client, |client| Api::namespaced(client, &trusted.own), Some(POD_LABELS.to_owned())),
@@ -81,7 +81,7 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     ok_or_missing(others, Part::OtherLoadBalancers, missing);
     ok_or_missing(summaries, Part::SpeakerSummaries, missing);
     let details = Details {
-        statuses: objects_or_missing(statuses, Part::Speakers, missing, issues),
+        statuses: statuses.map_err(|unread| missing.push(unread)).unwrap_or_default(),
         daemon_set: ok_or_missing(daemon_set, Part::SpeakerSet, missing).flatten(),
         pods: objects_or_missing(pods, Part::Pods, missing, issues),
         services: objects_or_missing(services, Part::Services, missing, issues),
@@ -167,11 +167,14 @@ fn regarded_object(event: &Event) -> Option<ObjectRef> {
 ///
 /// # Errors
 /// The Speakers cannot be listed.
-pub async fn speaker_statuses(client: &Client) -> Result<SpeakerStatuses, Missing> {
-    list_all::<Statuses>(client)
-        .await
-        .map(|store| store.objects())
-        .map_err(|error| missing_part(Part::Speakers, &error))
+pub async fn speaker_statuses(client: &Client, namespace: &str) -> Result<SpeakerStatuses, Missing> {
+    let mut statuses =
+        list_all::<Statuses>(client).await.map_err(|error| missing_part(Part::Speakers, &error))?.objects();
+    let ready = statuses.iter().filter(|(_, status)| status.ready == Some(true)).map(|(node, _)| node.clone());
+    for node in silent_speakers(client, namespace, ready.collect()).await {
+        statuses.entry(node).and_modify(|status| Arc::make_mut(status).ready = Some(false));
+    }
+    Ok(statuses)
 }
 
 /// Reads only the DaemonSet of the speakers. `None` if there is none.

@@ -18,16 +18,16 @@ use crate::watch::page::PageSize;
 /// fit into memory.
 const LOG_LINES: i64 = 2000;
 
-/// The objects of the collection at this path for which `is_wanted` holds, without `managedFields`.
+/// What `keep` returns for the objects of the collection at this path. It gets them without `managedFields`.
 ///
 /// # Errors
 /// The API server refuses the list, or does not answer.
-pub async fn list(
+pub async fn list<T>(
     client: &Client,
     path: &str,
     mut selection: ListParams,
-    is_wanted: impl Fn(&Value) -> bool,
-) -> Result<Vec<Value>, WatchError> {
+    mut keep: impl FnMut(Value) -> Option<T>,
+) -> Result<Vec<T>, WatchError> {
     #[derive(Deserialize)]
     struct Page {
         metadata: Value,
@@ -48,7 +48,7 @@ pub async fn list(
             page => page?,
         };
 
-        objects.extend(page.items.iter().flatten().map(|item| parse_object(item)).filter(&is_wanted));
+        objects.extend(page.items.iter().flatten().filter_map(|item| keep(parse_object(item))));
         match page.metadata["continue"].as_str() {
             None | Some("") => return Ok(objects),
             Some(token) => selection = selection.continue_token(token),

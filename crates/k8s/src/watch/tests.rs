@@ -138,7 +138,7 @@ async fn large_objects_are_listed_in_small_pages() {
     let (once, store) = watch();
     once.list_once().await.unwrap();
     assert_eq!(store.objects().len(), 600, "for a command");
-    let raw = crate::read_once::raw::list(&client, "/api/v1/nodes", ListParams::default(), |_| true).await;
+    let raw = crate::read_once::raw::list(&client, "/api/v1/nodes", ListParams::default(), Some).await;
     assert_eq!(raw.unwrap().len(), 600, "for a report");
 
     let (sender, relists) = mpsc::channel(1);

@@ -10,6 +10,8 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::client::WatchError;
+
 /// The field manager of the CRDs in `managedFields`.
 pub const CRD_MANAGER: &str = "ironlb";
 
@@ -69,8 +71,8 @@ impl fmt::Display for CrdLine {
 /// Why a CRD could not be installed. The operator has to act.
 #[derive(Debug, thiserror::Error)]
 pub enum CrdError {
-    #[error("{name}: the request failed")]
-    Request { name: String, source: Box<kube::Error> },
+    #[error("{name}: {error}")]
+    Request { name: String, error: WatchError },
     #[error("{name}: no response from the API server within {ANSWER_TIMEOUT:?}")]
     Timeout { name: String },
     /// The API server accepted the CRD but does not serve it.
@@ -155,7 +157,10 @@ async fn wait_until_established(api: &Api<CustomResourceDefinition>, name: &str)
 
 async fn answered<T>(name: &str, request: impl Future<Output = kube::Result<T>>) -> Result<T, CrdError> {
     match timeout(ANSWER_TIMEOUT, request).await {
-        Ok(answer) => answer.map_err(|source| CrdError::Request { name: name.to_owned(), source: Box::new(source) }),
+        Ok(answer) => answer.map_err(|error| CrdError::Request {
+            name: name.to_owned(),
+            error: WatchError::from(error).for_object(name),
+        }),
         Err(_) => Err(CrdError::Timeout { name: name.to_owned() }),
     }
 }

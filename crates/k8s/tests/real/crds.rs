@@ -52,7 +52,8 @@ async fn crds_replace_those_of_openelb_and_never_newer_ones() -> Result<()> {
     assert_eq!(api.get(EIPS).await?.metadata.resource_version, before);
 
     let refused = apply_crds(&server.powerless().await?.ordinary, |_| {}).await.map_err(|error| error.to_string());
-    assert_eq!(refused, Err("eips.network.kubesphere.io: the request failed".to_owned()));
+    let error = refused.unwrap_err();
+    assert!(error.starts_with("eips.network.kubesphere.io: refused (403): "), "{error}");
     Ok(())
 }
 

@@ -532,15 +532,14 @@ fn nothing_is_announced_at_or_after_the_end_of_validity() {
     responder.handle_input(at(0), Input::ValidUntil(Some(at(1_000))));
     responder.handle_timeout(at(100));
     assert_eq!(announced(&drain(&mut responder)).len(), announcements(MAC, &VIPS).len());
-    // The next announcement would be due at 1,100 ms, after the end, so there is no timeout.
-    assert_eq!(responder.poll_timeout(), None);
+    assert_eq!(responder.poll_timeout(), Some(at(1_100)), "the limit may be extended by then");
     responder.handle_timeout(at(1_100));
     assert_eq!(drain(&mut responder), []);
     assert_eq!(responder.poll_timeout(), None);
 }
 
 #[test]
-fn vips_are_announced_when_the_node_may_own_them_again() {
+fn extension_announces_nothing_however_old_the_last_known_limit_is() {
     let mut responder = ready(Config::default());
     responder.handle_input(at(0), Input::ValidUntil(Some(at(5_000))));
     for ms in [100, 1_100, 2_200, 4_000] {
@@ -548,14 +547,10 @@ fn vips_are_announced_when_the_node_may_own_them_again() {
     }
     drain(&mut responder);
 
-    responder.handle_input(at(4_900), Input::ValidUntil(Some(at(8_000))));
-    assert_eq!(drain(&mut responder), [], "extended in time: nothing to announce");
-
-    responder.handle_input(at(9_900), Input::ValidUntil(Some(at(10_000))));
-    assert_eq!(drain(&mut responder), [], "a short pause: nothing to announce");
-
-    responder.handle_input(at(12_000), Input::ValidUntil(Some(at(13_000))));
-    assert_eq!(announced(&drain(&mut responder)), announcements(MAC, &VIPS));
+    for ms in [4_900, 6_000, 60_000] {
+        responder.handle_input(at(ms), Input::ValidUntil(Some(at(ms + 250))));
+        assert_eq!(drain(&mut responder), [], "at {ms}");
+    }
 }
 
 #[test]

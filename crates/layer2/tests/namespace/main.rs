@@ -369,6 +369,43 @@ fn nothing_is_sent_after_the_end_of_validity_until_it_is_extended() {
     });
 }
 
+/// No frame wakes the thread on this LAN, and neither do the extensions.
+#[test]
+fn limit_that_is_extended_in_time_causes_each_announcement_once() {
+    // Shorter than the time between the last announcements, and long enough for a busy machine.
+    const VALIDITY: Duration = Duration::from_secs(1);
+    in_namespace(|site| {
+        let (layer2, _observations) = site.start();
+        let station = site.station();
+        let frames = || layer2.metrics()[&nic()].announcement_frames;
+        let (mut extended_at, mut longest_gap) = (now(), Duration::ZERO);
+        let mut extend = || {
+            layer2.set_valid_until(Some([(nic(), now() + VALIDITY)].into()));
+            longest_gap = longest_gap.max(now().since(std::mem::replace(&mut extended_at, now())));
+        };
+        extend();
+        site.set(&layer2, &VIPS);
+
+        eventually("five announcements", || {
+            extend();
+            frames() >= ANNOUNCEMENT_FRAMES
+        });
+        // The limit that the thread has last read is over 2 s old when a request wakes it.
+        for _ in 0..40 {
+            std::thread::sleep(Duration::from_millis(100));
+            extend();
+        }
+        station.send(&site::request(VIP));
+        eventually("the answer", || {
+            extend();
+            layer2.metrics()[&nic()].answered == 1
+        });
+
+        // A busy machine can cause a real pause.
+        assert!(frames() == ANNOUNCEMENT_FRAMES || longest_gap >= VALIDITY, "{} frames", frames());
+    });
+}
+
 #[test]
 fn requests_from_a_short_pause_are_answered_after_it() {
     in_namespace(|site| {

@@ -7,7 +7,8 @@ use std::time::Duration;
 use ironlb_model::{MacAddr, ProbeKind};
 
 use crate::prober::{
-    FAST_HOST_PROBE_INTERVAL, HOST_PROBE_INTERVAL, IDLE_HOST_PROBE_INTERVAL, KernelTarget, PROBES_IN_A_SERIES, Prober,
+    Also, FAST_HOST_PROBE_INTERVAL, HOST_PROBE_INTERVAL, IDLE_HOST_PROBE_INTERVAL, KernelTarget, PROBES_IN_A_SERIES,
+    Prober,
 };
 use crate::timing::{AwakeTime, DEAF_AFTER, STARTUP_TIME};
 
@@ -121,8 +122,7 @@ impl Hearing {
         }
 
         // The first attempt needs no broadcast to the gateways, because the kernel of a paused speaker answers it.
-        let asks_gateways = self.probed_at > self.heard_at;
-        prober.probe_node(target, asks_gateways);
+        prober.probe_node(target, if self.probed_at > self.heard_at { Also::Gateways } else { Also::Nobody });
         self.probed_at = now;
     }
 
@@ -193,7 +193,8 @@ mod tests {
 
     #[test]
     fn on_a_quiet_lan_the_gateway_is_probed_twice_before_the_node_is_deaf() {
-        let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[], gateways: &[GATEWAY].into() };
+        let others = crate::prober::OtherHosts { gateways: &[GATEWAY].into(), living_node: None };
+        let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[], others };
 
         let (_, times) = run(2000, false, |hearing, prober| hearing.probe_if_quiet(target, prober));
 

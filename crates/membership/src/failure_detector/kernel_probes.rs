@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::failure_detector::hearing::Hearing;
-use crate::prober::{KERNEL_PROBE_INTERVAL, KernelTarget, Prober, Series};
+use crate::prober::{Also, KERNEL_PROBE_INTERVAL, KernelTarget, Prober, Series};
 use crate::timing::AwakeTime;
 
 /// A frame of any host in this time after a series still shows that this node could hear an answer.
@@ -100,7 +100,11 @@ impl KernelProbes {
     ) -> bool {
         let now = prober.now();
         // This comes first, because a frame also counts during the wait, and only `HostHeard` can finish.
+        let before = self.state;
         self.state = self.state.after(Event::Checked, now, hearing.heard_at());
+        // A frame that makes a new series due counts for it, although the clock has moved on since it was read. Without a
+        // gateway, a client's request may be the only frame for a second.
+        let heard_at = if before != State::Due && self.state == State::Due { now } else { hearing.heard_at() };
         if let Some(series) = self.state.series() {
             if now < series.next_at {
                 return false;
@@ -110,11 +114,16 @@ impl KernelProbes {
         }
 
         let needs_repeat = self.state.series().is_some_and(|series| !series.is_complete());
-        // The answer of a gateway would show that this node is not cut off.
-        let asks_gateways = matches!(self.state, State::NothingHeard { .. });
-        if (self.state == State::Due || needs_repeat) && prober.probe_node_within_limit(target, asks_gateways) {
+        // The answer of another host would show that this node is not cut off. The next hello of a living node comes too
+        // late for that, because the speakers send their hellos together.
+        let also = match self.state {
+            State::NothingHeard { series, .. } if series.sent == 1 => Also::LivingNode,
+            State::NothingHeard { .. } => Also::Gateways,
+            State::Due | State::HostHeard(_) | State::Finished => Also::Nobody,
+        };
+        if (self.state == State::Due || needs_repeat) && prober.probe_node_within_limit(target, also) {
             self.was_repeated |= needs_repeat;
-            self.state = self.state.after(Event::ProbeSent, now, hearing.heard_at());
+            self.state = self.state.after(Event::ProbeSent, now, heard_at);
         }
 
         self.state == State::Finished && !hearing.may_be_cut_off(now)
@@ -128,7 +137,52 @@ impl KernelProbes {
 
 #[cfg(test)]
 mod tests {
+    use std::net::IpAddr;
+
+    use ironlb_model::MacAddr;
+
     use super::*;
+    use crate::prober::OtherHosts;
+
+    #[test]
+    fn watcher_that_hears_nothing_also_probes_a_living_node_and_then_the_gateway() {
+        let [silent, living, gateway] = [1, 2, 3].map(|last| IpAddr::from([192, 0, 2, last]));
+        for (has_node, has_gateway, second, third) in
+            [(true, true, living, gateway), (true, false, living, living), (false, true, gateway, gateway)]
+        {
+            let gateways = has_gateway.then_some(gateway).into_iter().collect();
+            let others = OtherHosts { gateways: &gateways, living_node: has_node.then_some((living, MacAddr([4; 6]))) };
+            let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[silent], others };
+            let (mut probes, mut prober) = (KernelProbes::default(), Prober::default());
+
+            let probed = [200, 220, 240].map(|millis| {
+                prober.set_time(AwakeTime::from_millis(millis));
+                probes.run(target, false, Hearing::default(), &mut prober);
+                prober.take_probes().into_keys().collect::<Vec<_>>()
+            });
+
+            assert_eq!(probed, [vec![silent], vec![silent, second], vec![silent, third]]);
+        }
+    }
+
+    #[test]
+    fn one_frame_of_a_client_lets_a_series_count_however_late_the_next_step_is() {
+        let others = OtherHosts { gateways: &[].into(), living_node: None };
+        let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[IpAddr::from([192, 0, 2, 1])], others };
+        for delay in [0, 1, 30] {
+            let (mut probes, mut prober, mut hearing) =
+                (KernelProbes::default(), Prober::default(), Hearing::default());
+            let mut step = |millis, hearing| {
+                prober.set_time(AwakeTime::from_millis(millis));
+                probes.run(target, false, hearing, &mut prober)
+            };
+            assert!((200..2000).all(|millis| !step(millis, hearing)), "no host was heard");
+
+            hearing.hear(AwakeTime::from_millis(2000));
+
+            assert_eq!((2000 + delay..3000).find(|millis| step(*millis, hearing)), Some(2060 + delay), "{delay} ms");
+        }
+    }
 
     #[test]
     fn only_an_answer_finishes_an_incomplete_series() {

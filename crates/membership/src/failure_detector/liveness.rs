@@ -341,8 +341,11 @@ mod tests {
     }
 
     fn run(case: Case) -> Outcome {
-        let target =
-            KernelTarget { mac: MacAddr([2; 6]), addresses: &[[192, 0, 2, 1].into()], gateways: &BTreeSet::new() };
+        let target = KernelTarget {
+            mac: MacAddr([2; 6]),
+            addresses: &[[192, 0, 2, 1].into()],
+            others: crate::prober::OtherHosts { gateways: &BTreeSet::new(), living_node: None },
+        };
         let mut prober = Prober::default();
         let mut hearing = Hearing::default();
         let mut liveness = Liveness::default();

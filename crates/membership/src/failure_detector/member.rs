@@ -1,6 +1,6 @@
 //! Another speaker on the LAN: which of its hellos are new, and what they say.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use ironlb_model::{FrameKind, Health, HostFrame, LinkQuality, MacAddr, NodeName}
 use crate::claim_table::ReceivedTable;
 use crate::failure_detector::hearing::Hearing;
 use crate::failure_detector::liveness::{Confidence, Liveness};
-use crate::prober::{KernelTarget, Prober};
+use crate::prober::{KernelTarget, OtherHosts, Prober};
 use crate::timing::{AwakeTime, FIRST_PARTS_TIMEOUT, OVERDUE_AFTER, PARTS_TIMEOUT, Timing};
 use crate::wire::claims::Claim;
 use crate::wire::hello::{Hello, State, health_level};
@@ -308,16 +308,11 @@ impl Member {
     pub(crate) fn probe(
         &mut self,
         awake: AwakeTime,
-        gateways: &BTreeSet<IpAddr>,
+        others: OtherHosts<'_>,
         hearing: Hearing,
         prober: &mut Prober,
     ) -> bool {
-        self.liveness.probe(
-            awake,
-            KernelTarget { mac: self.mac, addresses: &self.addresses, gateways },
-            hearing,
-            prober,
-        )
+        self.liveness.probe(awake, KernelTarget { mac: self.mac, addresses: &self.addresses, others }, hearing, prober)
     }
 
     /// Declares a suspected speaker dead if the witnesses sufficed at `read_until`. Later frames may still be unread.

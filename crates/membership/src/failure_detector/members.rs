@@ -13,7 +13,7 @@ use crate::failure_detector::liveness::Confidence;
 use crate::failure_detector::member::{HelloEffect, Member, Receiver};
 use crate::io::Expected;
 use crate::notice::Notice;
-use crate::prober::{KernelTarget, Prober};
+use crate::prober::{KernelTarget, OtherHosts, Prober};
 use crate::sender::Urgency;
 use crate::timing::{AwakeTime, BROADCAST_PERIOD, DEAF_AFTER, SEARCH_PERIOD, SEARCH_TIME, STARTUP_TIME, Timing};
 use crate::wire::hello::{Hello, State};
@@ -362,10 +362,16 @@ impl Members {
 
     /// Returns true if this node suspects a further speaker.
     fn probe_watched(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
+        let on_time = self.watched().filter(|member| member.is_answering(self.awake));
+        // The node with the newest hello is the least likely one to have died together with a silent node.
+        let living_node = on_time.min_by_key(|member| member.time_since_hello(self.awake));
+        let living_node = living_node.and_then(|member| Some((*member.addresses().first()?, member.mac())));
+        let others = OtherHosts { gateways, living_node };
+
         let mut has_new_suspicion = false;
         for id in self.hash_ring.watched_ids() {
             if let Some(member) = self.all.get_mut(&id)
-                && member.probe(self.awake, gateways, self.hearing, prober)
+                && member.probe(self.awake, others, self.hearing, prober)
             {
                 self.suspects.insert(id);
                 has_new_suspicion = true;
@@ -374,7 +380,7 @@ impl Members {
 
         let late = self.hash_ring.watched(&self.all).filter(|member| member.liveness().is_late(self.awake));
         if let Some(member) = late.max_by_key(|member| member.liveness().has_kernel_answered()) {
-            let target = KernelTarget { mac: member.mac(), addresses: member.addresses(), gateways };
+            let target = KernelTarget { mac: member.mac(), addresses: member.addresses(), others };
             self.hearing.probe_if_quiet(target, prober);
         }
         has_new_suspicion

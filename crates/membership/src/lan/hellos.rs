@@ -44,6 +44,7 @@ impl Lan {
                 self.needs_comparison |= effect != HelloEffect::SignOfLife || was_late;
                 self.read_observations(member, hello);
                 self.follow_up(member, hello);
+                self.sender.hurry_if_nearly_due(self.now);
             }
         }
     }
@@ -54,6 +55,7 @@ impl Lan {
         let misses_this_node = kinds.any(|kind| matches!(kind, ObservationKind::Late | ObservationKind::Missing));
         let is_only_other = self.members.is_only_other(&hello.node);
         if was_late || misses_this_node {
+            self.sender.note_late_hellos(self.now);
             self.own_link.note_late_hellos(member, is_only_other, self.members.awake());
         }
         // The only other node may blame itself for the losses of this link.

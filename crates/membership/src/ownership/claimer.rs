@@ -171,7 +171,11 @@ impl Claimer {
 
             debug_assert!(self.conflicts.hosts().all(|(used, _)| used != vip), "another host uses {vip}");
             self.free.remove(&vip);
-            let (epoch, cause) = owners.prepare_claim(vip);
+            let (epoch, mut cause) = owners.prepare_claim(vip);
+            // This node may have become a candidate only after the offer, as when it gets the only pod of a Service.
+            if let (ClaimCause::New, Some((_, owner))) = (&cause, other_claims::offers_of(members, vip).next()) {
+                cause = ClaimCause::HandedOver(owner.clone());
+            }
             outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since: now - free_for }));
             claims.push((vip, Some(Claim { epoch, is_offered: false })));
         }

@@ -52,8 +52,11 @@ pub(crate) fn why_ended(members: &Members, node: NodeName, vip: IpAddr, may_have
         let has_left = members.interfaces_of(&node).any(Member::has_left);
         return if has_left { ClaimCause::Ended(node) } else { ClaimCause::Dead(node) };
     }
+    if members.is_deaf_node(&node) {
+        return ClaimCause::Deaf(node);
+    }
 
-    // The speaker is deaf, or its claim has become an offer.
+    // One interface of the node no longer counts, or its claim has become an offer.
     let hands_over = |member: &Member| !member.is_ready() || member.claims().contains_key(&vip);
     if may_have_yielded || members.interfaces_of(&node).any(hands_over) {
         ClaimCause::HandedOver(node)

@@ -76,6 +76,7 @@ fn other_objects_do_no_harm() {
         "{apiVersion: projectcalico.org/v3, kind: BGPPeer, metadata: {name: metallb}}",
         "{kind: HelmRelease, metadata: {name: shop}}",
         "{kind: PrometheusRule, metadata: {name: metallb}, spec: {summary: '{{ $labels.pod }}'}}",
+        "kind: Service\n1: a\ntrue: b\nspec: {}\nspec: {kind: a, kind: b}",
         OLD,
         &speaker("", "0.15.2", &["--lb-class=c"]).replace("metallb", "radio"),
         &LONG.replace('\n', "\r\n"),
@@ -226,4 +227,31 @@ fn a_syntax_error_quotes_no_character_of_a_password() {
     let converted = beside_complete(("b.yaml", "kind: BGPPeer\nspec:\n  password: @secret\n"));
 
     assert_eq!(converted.notes[0].text, "invalid YAML");
+}
+
+#[test]
+fn two_objects_without_a_separator_are_refused() {
+    let pool = LONG.replace("---\n", "");
+    let indented: String = pool.lines().flat_map(|line| ["  ", line, "\n"]).collect();
+
+    for (text, line) in [
+        (pool.repeat(2), 12),
+        (pool.repeat(2).replace('\n', "\r\n"), 12),
+        (indented.repeat(2), 12),
+        (format!("{pool}\"kind\": Service\n"), 11),
+        ("kind: List\nitems: []\n".repeat(2), 3),
+    ] {
+        let converted = beside_complete(("b.yaml", &text));
+
+        assert_first(&converted, Level::Error, &format!("b.yaml:{line}: expected --- between two documents"));
+    }
+}
+
+#[test]
+fn a_list_may_have_all_services_of_a_large_cluster() {
+    let item = format!("- {{kind: Service, spec: [{}]}}\n", "a,".repeat(25));
+
+    let converted = beside_complete(("b.yaml", &format!("kind: List\nitems:\n{}", item.repeat(10_000))));
+
+    assert_notes("list", &converted, Level::Error, &[]);
 }

@@ -113,4 +113,8 @@ pub struct RequestDetails {
     pub ignored: Option<(RequestSource, ShortVec<IpAddr>)>,
     /// The addresses in Calico's annotation, which is no request for ironlb.
     pub of_calico: ShortVec<IpAddr>,
+    /// What is wrong with [`Service::requested_unreadable`](crate::Service::requested_unreadable). A speaker does not
+    /// store it, because only the controller reports it.
+    #[serde(skip)]
+    pub unreadable_because: String,
 }

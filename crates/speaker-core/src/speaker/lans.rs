@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::{Announcements, Snapshot, WithholdCause};
+use ironlb_announce::{Announcements, LocalView, Snapshot, WithholdCause, why_handed_over};
 use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
 use ironlb_model::{
-    Candidacy, HostFrame, Interface, InterfaceName, MacAddr, NodeName, Prefix, ReportedConflict, Taken,
+    Candidacy, Departure, HostFrame, Interface, InterfaceName, MacAddr, NodeName, Prefix, ReportedConflict, Taken,
 };
 
 use super::{Lifecycle, Speaker};
@@ -292,8 +292,22 @@ impl Speaker {
             Notice::Gone { .. } => self.paused_until = self.now,
             Notice::Gained { vip, cause, .. } => {
                 self.taken.insert(*vip, Taken { since: self.wall_time(self.now), cause: Some(cause.to_string()) });
+                if let ClaimCause::HandedOver(owner) | ClaimCause::Withdrawn(owner) = cause {
+                    self.handed_over.push((*vip, owner.clone()));
+                }
             }
             _ => {}
+        }
+    }
+
+    /// Records why the last owners have handed their vips over. This waits for the decision that reports the move,
+    /// because an offer can arrive before the change of the object that has caused it.
+    pub(super) fn explain_hand_overs(&mut self, snapshot: &Snapshot, view: &LocalView, decided: &Announcements) {
+        for (vip, node) in std::mem::take(&mut self.handed_over) {
+            if let Some((taken, spec)) = self.taken.get_mut(&vip).zip(decided.layer2.get(&vip)) {
+                let cause = why_handed_over(vip, spec, &node, snapshot, view);
+                taken.cause = Some(Departure { node, cause }.to_string());
+            }
         }
     }
 

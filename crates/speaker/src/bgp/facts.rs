@@ -16,6 +16,7 @@ use ironlb_bgp_proto::codec::Notification;
 use ironlb_bgp_proto::codec::iana::{cease, error, open};
 use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_k8s::time::api_time;
+use ironlb_model::well_known::PLANNED_END;
 use ironlb_model::{
     Asn, BgpReport, IpFamily, Peering, Reason, RouterIdentity, SessionError, SpeakerReport, Timestamp, WallTime,
 };
@@ -237,7 +238,7 @@ fn with_driver_status(idle: SpeakerSession, status: &SessionStatus, boot_time: D
         graceful_restart: restart,
         bfd: status.bfd.as_ref().map(speaker_bfd),
         last_error_time: status.last_down_at.map(time),
-        last_end: status.last_end.as_ref().map(describe),
+        last_end: status.last_end.as_ref().map(describe_end),
         last_end_time: status.last_end_at.map(time),
         ..idle
     }
@@ -274,6 +275,10 @@ fn describe(down: &Down) -> String {
         Some(sent) => format!("{}; sent to the router: {sent}", down.reason),
         None => down.reason.to_string(),
     }
+}
+
+fn describe_end(down: &Down) -> String {
+    describe(down) + if down.reason.is_failure() { "" } else { PLANNED_END }
 }
 
 /// GoBGP's names.

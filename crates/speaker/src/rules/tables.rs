@@ -24,6 +24,9 @@ const DROPPED_PROBES: u8 = 3;
 /// by changing its endpoints. Chosen: the nodes of one hypervisor die within a second.
 const DELETIONS: u8 = 3;
 
+/// The time between two readings of conntrack's sysctls. Chosen: they are about 15 files, and seldom change after a boot.
+const SYSCTLS_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The counters of the tables, in both families.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Packets {
@@ -41,6 +44,7 @@ pub(super) struct Tables {
     deletions_left: u8,
     is_deletion_pending: bool,
     sysctls: BTreeMap<String, String>,
+    sysctls_due_at: Timestamp,
     /// A vip of each family.
     probed: Vec<IpAddr>,
     dropped_probes: u8,
@@ -57,6 +61,7 @@ impl Tables {
             deletions_left: DELETIONS,
             is_deletion_pending: false,
             sysctls: sysctls(),
+            sysctls_due_at: Timestamp::ZERO,
             probed: Vec::new(),
             dropped_probes: 0,
             backoff: Backoff::new(RETRIES[0], RETRIES[1]),
@@ -183,6 +188,10 @@ impl Tables {
 
     /// Returns true if the sysctls have changed.
     fn reread_sysctls(&mut self) -> bool {
+        if clock::now() < self.sysctls_due_at && !self.sysctls.is_empty() {
+            return false;
+        }
+        self.sysctls_due_at = clock::now() + SYSCTLS_INTERVAL;
         let sysctls = sysctls();
         let have_changed = sysctls != self.sysctls;
         if have_changed {

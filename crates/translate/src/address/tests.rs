@@ -37,8 +37,10 @@ fn a_problem_says_which_part_and_what_to_write() {
     for (text, want) in [
         ("", "the value is empty: expected an address"),
         (" ", "the value is empty: expected an address"),
-        ("192.0.2.1,,192.0.2.2", "entry 2 of the list is empty"),
-        ("192.0.2.1,", "entry 2 of the list is empty"),
+        (",\n,", "the value is empty: expected an address"),
+        ("192.0.2.1\n192.0.2.2 192.0.2.3\n", "\"192.0.2.2 192.0.2.3\" is not an IP address"),
+        ("192.0.2.1,192.0.2.2-", "in \"192.0.2.2-\", \"\" is not an IP address"),
+        ("192.0.2.1,/24", "in \"/24\", \"\" is not an IP address"),
         ("example.org", "\"example.org\" is not an IP address"),
         ("192.0.2.256", "\"192.0.2.256\" is not an IP address"),
         ("192.0.2.010", "\"192.0.2.010\" is not an IP address"),

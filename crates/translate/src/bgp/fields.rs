@@ -6,7 +6,7 @@ use ironlb_api as api;
 use ironlb_api::bgp_peer::{AfiSafi, PeerConf, Transport};
 use ironlb_model::{Asn, GracefulRestart};
 
-use crate::problems::{Problems, non_blank};
+use crate::problems::{Problems, non_blank, parse_seconds};
 
 /// Reads `gracefulRestart`. `None` if it is not enabled.
 pub(super) fn read_graceful_restart(
@@ -76,10 +76,10 @@ pub(super) fn report_ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Pro
     }
 
     let timers = spec.timers.as_ref().and_then(|timers| timers.config.as_ref());
-    let interval = timers.and_then(|timers| timers.minimum_advertisement_interval.as_deref()).map(str::trim);
+    let interval = non_blank(timers.and_then(|timers| timers.minimum_advertisement_interval.as_deref()));
     problems.report_no_effect(
         "spec.timers.config.minimumAdvertisementInterval",
-        interval.is_some_and(|text| !matches!(text, "" | "0")),
+        interval.is_some_and(|text| parse_seconds(text) != Some(0)),
         "ironlb sends each change immediately, so that routers stop using a failed node without delay",
     );
 

@@ -52,7 +52,9 @@ fn report_outside_pool(field: &str, ranges: &[AddressRange], pool: &Pool, proble
         return;
     }
 
-    let outside_pool = Pool::new(ranges, pool.ranges());
+    // `Pool::new` sorts its exclusions, so it must not get the whole pool for each of thousands of reservations.
+    let inside_pool = Pool::new(ranges, &[]).intersection(pool);
+    let outside_pool = Pool::new(ranges, inside_pool.ranges());
     if let Some(outside) = outside_pool.ranges().first() {
         let message = format!(
             "this Eip does not allocate {outside}: \

@@ -473,3 +473,44 @@ fn a_selector_for_the_existence_of_a_label_needs_no_values() {
     assert!(selector.matches(&[("edge", "")].into()));
     assert!(!selector.matches(&[("edge", ""), ("spare", "")].into()));
 }
+
+#[test]
+fn each_list_of_addresses_may_have_lines_and_extra_commas() {
+    let with = |list: &str| {
+        let reservations = json!([{"address": list, "serviceSelector": {}}]);
+        [
+            read(json!({"address": list})),
+            read(json!({"address": "10.0.0.0/8", "exclude": [list]})),
+            read(json!({"address": "10.0.0.0/8", "reservations": reservations})),
+        ]
+    };
+
+    for list in [
+        "10.0.0.1,10.0.1.9/24,",
+        "10.0.0.1, 10.0.1.9/24, ",
+        "10.0.0.1\n10.0.1.9/24\n",
+        "10.0.0.1\r\n10.0.1.9/24\r\n",
+        "\n  10.0.0.1,\n\n  10.0.1.9/24,\n",
+        ",10.0.0.1,,10.0.1.9/24",
+    ] {
+        assert_eq!(with(list), with("10.0.0.1,10.0.1.9/24"), "{list:?}");
+    }
+}
+
+#[test]
+fn an_impossible_namespace_gets_a_warning_and_still_limits_the_eip() {
+    let (longest, too_long) = ("a".repeat(63), "a".repeat(64));
+    let possible = ["t2", "2-t", &longest].map(|name| (name, true));
+    let impossible = ["t2, t3", "T2", " t2", "t2\n", "", "*", "a.b", "a_b", "-a", &too_long].map(|name| (name, false));
+
+    for (name, is_possible) in possible.into_iter().chain(impossible) {
+        let spec = json!({"address": "10.0.0.1", "namespaces": ["shop", name]});
+
+        let (read, issues) = eip(&api::Eip::new("pool", serde_json::from_value(spec).unwrap()));
+
+        assert_eq!(read.namespaces.len(), 2, "{name:?}");
+        let said: Vec<_> = issues.iter().map(|issue| (issue.field.as_str(), issue.reason)).collect();
+        assert_eq!(said, Vec::from_iter((!is_possible).then_some(("spec.namespaces[1]", IssueReason::Ignored))));
+        assert!(issues.iter().all(|issue| issue.message.contains(&quoted(name))), "{issues:?}");
+    }
+}

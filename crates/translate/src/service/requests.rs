@@ -138,6 +138,7 @@ fn read_addresses(
         Err(message) => {
             problems.report_invalid(&field(source), format!("invalid address request: {message}"));
             service.requested_unreadable = Some(cut(text, MAX_REQUEST).to_owned());
+            details.unreadable_because = message.to_string();
         }
     }
 

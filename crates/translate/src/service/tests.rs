@@ -248,7 +248,7 @@ fn long_annotations_and_lists_do_not_reach_the_decisions() {
 }
 
 #[test]
-fn misspelled_annotation_of_ironlb_is_reported() {
+fn misspelled_annotation_of_ironlb_or_metallb_is_reported() {
     struct Row {
         name: &'static str,
         value: &'static str,
@@ -259,12 +259,21 @@ fn misspelled_annotation_of_ironlb_is_reported() {
         Row { name: "ironlb.io/pool", value: "a", issues: 1 },
         Row { name: "ironlb.io/announce", value: "Always", issues: 0 },
         Row { name: "ironlb.io/announce", value: "true", issues: 1 },
+        Row { name: "ironlb.io/allocation", value: "{}", issues: 0 },
+        Row { name: "metallb.io/loadBalancerIPs", value: "10.0.0.1", issues: 0 },
+        Row { name: "metallb.io/loadBalancerIP", value: "10.0.0.1", issues: 1 },
+        Row { name: "metallb.io/ip-allocated-from-pool", value: "a", issues: 0 },
+        Row { name: "metallb.universe.tf/allow-shared-ip", value: "a", issues: 0 },
+        Row { name: "metallb.universe.tf/loadbalancerIPs", value: "10.0.0.1", issues: 1 },
+        Row { name: "metallb.universe.tf/ip-allocated-from-pool", value: "a", issues: 0 },
+        Row { name: "example.org/metallb.io", value: "a", issues: 0 },
     ];
 
     for Row { name, value, issues } in rows {
         let object = serde_json::from_value(json!({"metadata": {"annotations": {name: value}}})).unwrap();
 
-        assert_eq!(service(&object).1.len(), issues, "{name}: {value}");
+        let reasons: Vec<_> = service(&object).1.iter().map(|issue| issue.reason).collect();
+        assert_eq!(reasons, vec![IssueReason::Ignored; issues], "{name}: {value}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! How long clients wait when a node fails, and what a speaker costs.
 //!
 //! `cargo bench -p ironlb-bench --bench speakers`, as root. With names after `--`, only these parts run: `flood`,
-//! `power`, `killed`, `new`, `memory`, `busy`.
+//! `idle`, `power`, `killed`, `new`, `memory`, `busy`.
 
 mod flood;
 
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use ironlb_bench::failover::{SETTLING_TIME, answered, power_cut, vips};
-use ironlb_bench::{Site, row, service};
+use ironlb_bench::{Process, Site, row, service};
 use ironlb_lab::arp;
 use ironlb_lab::netns::NIC;
 use ironlb_lab::probe::Failure;
@@ -33,7 +33,10 @@ const FIRST_ANSWER_AFTER_PROBE: Duration = Duration::from_millis(1300);
 const FIRST_ANSWER_WITH_WARN: Duration = Duration::from_millis(500);
 /// The number of Services, and the limit in MiB. Each limit is a tenth above the measured value, because runs differ by
 /// a few MiB.
-const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 90.0)];
+const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 81.0)];
+
+/// The wake-ups of an idle speaker in a second, with three nodes. Chosen: a tenth above the measured value.
+const WAKE_UPS: u64 = 45;
 
 /// A speaker announces at most this number of vips in a second (`--announce-rate`).
 const PACE: u32 = 500;
@@ -91,6 +94,9 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
         if nodes == 2 && is_wanted("flood") {
             passed &= flood::floods(&mut site, &vips).await?;
         }
+        if nodes == 3 && is_wanted("idle") {
+            passed &= idle_minute(&site).await?;
+        }
         for has_api_server in [true, false].into_iter().filter(|_| is_wanted("power")) {
             let mut outages = Vec::new();
             for _ in 0..REPEATS {
@@ -145,6 +151,17 @@ fn summarize(what: &str, mut results: Vec<Duration>) -> Summary {
     println!("  {what}: {results:.0?}");
     let (median, worst) = (results[results.len() / 2], results[results.len() - 1]);
     Summary { median, worst, text: format!("{}ms (median {}ms)", worst.as_millis(), median.as_millis()) }
+}
+
+/// Counts the wake-ups of each speaker, because most of its CPU time at rest goes into waking up.
+async fn idle_minute(site: &Site) -> Result<bool> {
+    // A hello that was late during the start keeps its speaker out of step for a minute.
+    tokio::time::sleep(Duration::from_secs(70)).await;
+    let counts = || site.speakers().map(Process::wake_ups).collect::<Result<Vec<u64>>>();
+    let before = counts()?;
+    tokio::time::sleep(Duration::from_mins(1)).await;
+    let most = counts()?.iter().zip(before).map(|(now, before)| now.saturating_sub(before) / 60).max().unwrap_or(0);
+    Ok(row("wake-ups of an idle speaker, 3 nodes", &format!("{most}/s"), &format!("{WAKE_UPS}/s"), most <= WAKE_UPS))
 }
 
 /// Asks the LAN for a vip until a node answers.
@@ -226,8 +243,7 @@ async fn memory_and_many_vips(site: &mut Site) -> Result<bool> {
             Ok((site.sum("ironlb_speaker_addresses_answered", &[]).await? >= all).then_some(()))
         })
         .await?;
-        // Statuses are still written.
-        tokio::time::sleep(Duration::from_secs(20)).await;
+        wait_for_last_write(site).await?;
         let mut memory: f64 = 0.0;
         for speaker in site.speakers() {
             memory = memory.max(speaker.memory()?.now);
@@ -243,6 +259,17 @@ async fn memory_and_many_vips(site: &mut Site) -> Result<bool> {
         }
     }
     Ok(passed)
+}
+
+/// While the controller writes statuses, a speaker holds several versions of the Services.
+async fn wait_for_last_write(site: &Site) -> Result<()> {
+    let writes = async || anyhow::Ok(site.controller.metrics().await?.sum("ironlb_controller_writes_total", &[]));
+    wait_for(PATIENCE, "the end of the controller's writes", || async {
+        let before = writes().await?;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        Ok((writes().await? == before).then_some(()))
+    })
+    .await
 }
 
 /// Cuts the power of a node with 1,000 vips. One other node is there.

@@ -1,6 +1,7 @@
 //! The ways to install, upgrade and remove ironlb.
 
 pub mod chart_objects;
+pub mod cleanup;
 pub mod examples_apply;
 pub mod first_address;
 pub mod gitops;

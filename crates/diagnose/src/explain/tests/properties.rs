@@ -16,7 +16,7 @@ type Explainer = fn(&Snapshot, &ServiceId) -> Option<Explanation>;
 
 /// For every Service: the verdict is the plan's verdict, and the results of the Eips lead to it.
 fn explanations_agree_with_the_plan(explainer: Explainer, snapshot: &Snapshot) -> Result<(), String> {
-    let plan = ironlb_ipam::plan(snapshot, &visible_overlay(snapshot));
+    let plan = plan(snapshot, &visible_overlay(snapshot));
     for entry in &plan.services {
         let id = &entry.service.id;
         let explained = explainer(snapshot, id).ok_or_else(|| format!("{id} is not explained"))?;

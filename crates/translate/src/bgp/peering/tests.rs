@@ -180,7 +180,7 @@ fn an_invalid_field_is_reported() {
             has_session: true,
         },
         Row {
-            further: json!({"timers": {"config": {"holdTime": "90s"}}}),
+            further: json!({"timers": {"config": {"holdTime": "soon"}}}),
             field: "spec.timers.config.holdTime",
             has_session: true,
         },
@@ -413,5 +413,24 @@ fn a_link_local_session_ignores_the_source_interface() {
 
         assert_eq!(peering.unwrap().source_interface, None, "{conf}");
         assert_eq!(problems, ["spec.sourceInterface"], "{conf}");
+    }
+}
+
+#[test]
+fn a_timer_may_have_a_unit() {
+    let timers = |text: &str| {
+        let config = json!({
+            "holdTime": text, "keepaliveInterval": text, "connectRetry": text, "minimumAdvertisementInterval": "0s",
+        });
+        let (read, problems) = read(with(json!({"timers": {"config": config}})));
+        (read.unwrap().timers, problems)
+    };
+
+    for (text, plain) in [("12s", "12"), (" 1m30s ", "90"), ("1.5m", "90"), ("9000ms", "9"), ("1h", "3600")] {
+        assert_eq!(timers(text), (timers(plain).0, vec![]), "{text}");
+    }
+    for text in ["3500ms", "-12s", "19h", "1d", "s", "9999999999999999999999h"] {
+        let (read, problems) = timers(text);
+        assert_eq!((read, problems.len()), (SessionTimers::default(), 3), "{text}");
     }
 }

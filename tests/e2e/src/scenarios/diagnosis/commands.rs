@@ -35,8 +35,12 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let explained = exec(ns, &format!("explain service {}/web", ns.name()), 0).await?;
     contains(&explained, &["from Deployment ironlb-system/ironlb-controller", "endpoints: 1 of 1 ready"])?;
     ensure!(!explained.contains("Left out"), "{explained}");
-    let by_address = exec(ns, &format!("explain address {vip}"), 0).await?;
+    let by_address = exec(ns, &format!("-n {} explain {vip}", ns.name()), 0).await?;
     contains(&by_address, &[&format!("Service {}/web", ns.name()), "endpoints: 1 of 1 ready"])?;
+    let listed: Value = serde_json::from_str(&exec(ns, &format!("addresses -n {} -o json", ns.name()), 0).await?)?;
+    let [routed, web] = [0, 1].map(|row| &listed["addresses"][row]);
+    ensure!(routed["bgp"][0]["node"].is_string(), "{listed}");
+    ensure!(web["address"] == vip.to_string() && web["layer2"][0]["since"].is_string(), "{listed}");
     let sessions = exec(ns, "bgp", 0).await?;
     ensure!(sessions.matches("ESTABLISHED").count() == site.nodes().len() * site.routers().len(), "{sessions}");
     let advice = exec(ns, "doctor", 0).await?;
@@ -105,6 +109,10 @@ async fn problems(ns: &TestNamespace<'_>) -> Result<()> {
     })
     .await?;
     ns.print(&found);
+    let logs = ["--namespace", NAMESPACE, "logs", "--selector=app.kubernetes.io/name=ironlb", "--tail=-1"];
+    let logs = site.kubectl(&logs).await?;
+    let web = format!("{}/web", ns.name());
+    ensure!(logs.lines().any(|line| line.contains("assigned an address") && line.contains(&web)), "{logs}");
     ns.print(&exec(ns, "bgp", 0).await?);
     let waited = exec(ns, "status --wait --timeout 3s", 1).await?;
     contains(&waited, &["ERROR PodSecurityViolation", "ERROR NoFreeAddress"])?;

@@ -86,6 +86,12 @@ async fn once(ns: &TestNamespace<'_>, vip: Ipv4Addr, record: &str) -> Result<()>
     ensure!(ns.addresses("web").await? == before, "the Service's address changed");
     let failovers = release::speaker_metrics(failover.to).await?.sum("ironlb_speaker_failover_seconds_count", &[]);
     ensure!(failovers > 0.0, "the new owner's metrics show no failover");
+    let cause = format!("moved because node {} stopped responding", failover.from.name());
+    wait_for(PATIENCE, "a Warning about the failover", || async {
+        let warnings = ns.kubectl(&["get", "events", "--field-selector=type=Warning,involvedObject.name=web"]).await?;
+        Ok(warnings.contains(&cause).then_some(()))
+    })
+    .await?;
 
     return_power(cluster, vip, &failover).await?;
     ensure!(

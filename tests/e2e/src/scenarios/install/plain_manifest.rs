@@ -7,15 +7,16 @@ use serde_json::Value;
 
 use crate::cluster::{PATIENCE, TestCluster};
 use crate::namespace::TestNamespace;
-use crate::release::{self, NAMESPACE, RELEASE, checkout};
+use crate::release::{self, NAMESPACE, checkout};
 use crate::runner::Scenario;
 use crate::scenarios::diagnosis::explain::{Plugin, contains};
+use crate::scenarios::install::cleanup;
 use crate::{owner, web};
 
 /// The last scenario of its site, because it removes ironlb.
 pub const SCENARIO: Scenario = Scenario {
     name: "plain-manifest",
-    shows: "`kubectl apply -f` installs ironlb in a cluster without its CRDs and namespace; a second apply with another image tag replaces every pod, moves no address and fails no connection; no apply makes a CRD older; `kubectl delete -f` keeps Eips and Secrets; the first log line has version and commit",
+    shows: "the cleanup of docs/install.md leaves nothing of ironlb, and changes no Service of another class; `kubectl apply -f` installs ironlb in a cluster without its CRDs and namespace; a second apply with another image tag replaces every pod, moves no address and fails no connection; no apply makes a CRD older; `kubectl delete -f` keeps Eips and Secrets; the first log line has version and commit",
     first_address: 171,
     run: |ns| Box::pin(run(ns)),
 };
@@ -27,9 +28,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let site = &cluster.site;
     Plugin::unpack(ns).await?;
-    site.helm(&["uninstall", RELEASE, "--namespace", NAMESPACE, "--wait", "--timeout=10m"]).await?;
-    site.kubectl(&["delete", "namespace", NAMESPACE]).await?;
-    site.shell(&checkout(""), "kubectl delete -f crds").await?;
+    cleanup::remove_everything(ns).await?;
     contains(&site.shell(&ns.directory()?, "./ironlb doctor || true").await?, &["ERROR CrdMissing"])?;
 
     let image = format!("localhost/ironlb/ironlb:{VERSION}");
