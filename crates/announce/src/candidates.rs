@@ -13,7 +13,7 @@ use ironlb_model::{
 
 use crate::data_path::DataPaths;
 use crate::forwarding::{blocked_paths, other_proxy};
-use crate::health::Faults;
+use crate::health::NodeHealth;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::{ExcludeLabel, LocalView, Memory, Snapshot, WithholdCause};
 
@@ -43,8 +43,8 @@ pub(crate) struct Candidate<'a> {
     rank: NodeRank,
     /// True if the node has long been NotReady, and the control plane is not the likely cause.
     is_down: bool,
-    /// True if the node is in [`LocalView::faults`].
-    has_fault: bool,
+    /// True if the node is in [`LocalView::unhealthy`].
+    is_unhealthy: bool,
     /// True if its kube-proxy answers. `None` if that is not known.
     kube_proxy: Option<bool>,
     /// The families in which it forwards packets. `None` without a report.
@@ -58,7 +58,7 @@ impl Candidate<'_> {
     fn is_healthy(&self) -> bool {
         self.rank.preference == Preference::Healthy
             && self.node.ready
-            && !self.has_fault
+            && !self.is_unhealthy
             && self.kube_proxy == Some(true)
     }
 
@@ -110,7 +110,7 @@ pub(crate) struct Candidates<'a> {
     /// The nodes of each preference, best first.
     pub(crate) by_preference: Vec<NodeSet>,
     /// `by_preference` with each set divided: first the nodes whose kube-proxy answers, then the others. Nodes in
-    /// [`LocalView::faults`] come after all others.
+    /// [`LocalView::unhealthy`] come after all others.
     pub(crate) tiers: Rc<[NodeSet]>,
     /// The nodes that are not drained.
     pub(crate) not_drained: NodeSet,
@@ -135,7 +135,7 @@ pub(crate) struct Candidates<'a> {
     pub(crate) blocked: BTreeMap<(&'a EipName, IpFamily), NodeSet>,
     /// By the interface of this node. A LAN is missing if all its links are good.
     pub(crate) links: BTreeMap<&'a InterfaceName, Links>,
-    pub(crate) faults: Faults<'a>,
+    pub(crate) health: NodeHealth<'a>,
 }
 
 impl<'a> Candidates<'a> {
@@ -185,7 +185,7 @@ impl<'a> Candidates<'a> {
             cordons: cordons(&nodes, view),
             blocked: blocked_nodes(snapshot, view, &index),
             links: view.bad_links.iter().map(|(interface, bad)| (interface, links(&nodes, bad, view))).collect(),
-            faults: Faults::new(names, view, memory, now),
+            health: NodeHealth::new(names, view, memory, now),
             index,
             nodes,
         }
@@ -212,7 +212,7 @@ impl<'a> Candidates<'a> {
 
     /// True if the node is not drained, and has a network and a carrier.
     pub(crate) fn is_working(&self, n: usize) -> bool {
-        self.nodes.get(n).is_some_and(|one| one.rank.is_working() && self.faults.carrier(one.name) == Carrier::Up)
+        self.nodes.get(n).is_some_and(|one| one.rank.is_working() && self.health.carrier(one.name) == Carrier::Up)
     }
 
     /// True if `other` leaves its routes to `one`.
@@ -272,7 +272,7 @@ fn list_candidates<'a>(
             nics: if is_own { own_nics(&view.interfaces) } else { reported_nics(report) },
             rank,
             is_down,
-            has_fault: view.faults.contains_key(name),
+            is_unhealthy: view.unhealthy.contains_key(name),
             kube_proxy: if is_own { view.kube_proxy } else { report.and_then(|report| report.kube_proxy) },
             forwards: if is_own { Some(&view.forwards) } else { report.map(|report| &report.forwards) },
             report,
@@ -294,7 +294,7 @@ fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Rc<[NodeSet]> {
     let mut tiers = BTreeMap::new();
     for (n, candidate) in nodes.iter().enumerate() {
         // The smallest key is best, and its first part takes precedence.
-        let key = (candidate.has_fault, candidate.rank.preference, !with_proxy.contains(n));
+        let key = (candidate.is_unhealthy, candidate.rank.preference, !with_proxy.contains(n));
         tiers.entry(key).or_insert_with(|| NodeSet::none(nodes.len())).insert(n);
     }
     tiers.into_values().collect()

@@ -22,7 +22,7 @@ pub fn why_handed_over(
         return DepartureCause::Unknown;
     };
     let family = IpFamily::of(vip);
-    let health = view.faults.get(owner).copied().unwrap_or_default();
+    let health = view.unhealthy.get(owner).copied().unwrap_or_default();
     let link = view.bad_links.get(&spec.interface).and_then(|links| links.get(owner));
     // A state that this node has too is not the cause.
     let only_there = |has: &dyn Fn(&Node) -> bool| has(node) && !has(own);
@@ -95,7 +95,7 @@ mod tests {
             (DepartureCause::Unknown, |site, _| lose_rules(site, 1, IpFamily::V6)),
             (DepartureCause::Excluded, |site, _| edit_node(site, 1, |n| n.excluded = true)),
             (DepartureCause::LostClusterLink, |_, view| {
-                view.faults.insert(node_name(1), Health { carrier: Carrier::Lost, ..Health::default() });
+                view.unhealthy.insert(node_name(1), Health { carrier: Carrier::Lost, ..Health::default() });
             }),
             (DepartureCause::LossyLink, |_, view| {
                 view.bad_links.insert("eth0".into(), [(node_name(1), LinkQuality::Lossy)].into());

@@ -484,7 +484,7 @@ impl<'a> EipRules<'a> {
         let mut preferred = Vec::new();
         // A node that uses only its own pods needs no other node.
         if !vip.holders.are_local() {
-            preferred.extend(candidates.faults.nodes_able_to_serve(vip));
+            preferred.extend(candidates.health.nodes_able_to_serve(vip));
             preferred.push(candidates.connected.clone());
         }
         preferred.extend(self.with_data_path(candidates, vip.address, owner).cloned());
@@ -531,7 +531,7 @@ impl<'a> EipRules<'a> {
         vip: &Vip<'_>,
         owner: Option<usize>,
     ) {
-        if let Some(able) = candidates.faults.nodes_able_to_serve(vip) {
+        if let Some(able) = candidates.health.nodes_able_to_serve(vip) {
             rules.push((Rule::Health, Cow::Owned(able)));
         }
         rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
@@ -556,7 +556,7 @@ impl<'a> EipRules<'a> {
         if let Some(successors) = self.successors_after_cordon(candidates, vip.address, owner) {
             rules.push((Rule::Cordon, Cow::Owned(successors)));
         }
-        if let Some(successors) = candidates.faults.successors(vip, &candidates.with_proxy) {
+        if let Some(successors) = candidates.health.successors(vip, &candidates.with_proxy) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
             // A cordoned node would offer the vip at once, and the old owner could take it back.
             rules.push((Rule::Contact, Cow::Borrowed(&candidates.healthy)));

@@ -13,7 +13,7 @@ use crate::{LocalView, Memory};
 
 /// The faults of the nodes, as far as this node can judge them.
 #[derive(Debug)]
-pub(crate) struct Faults<'a> {
+pub(crate) struct NodeHealth<'a> {
     /// In the order of their indexes in a [`NodeSet`].
     candidates: Vec<&'a NodeName>,
     view: &'a LocalView,
@@ -33,11 +33,11 @@ struct VipFacts<'a> {
     has_endpoint_with_carrier: bool,
 }
 
-impl<'a> Faults<'a> {
+impl<'a> NodeHealth<'a> {
     pub(crate) fn new(candidates: Vec<&'a NodeName>, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
         let mut reallocated = BTreeSet::new();
         for (vip, (owner, at)) in &memory.reallocated {
-            let was_stale_then = view.faults.get(owner).is_some_and(|health| now.since(*at) <= health.stale_for);
+            let was_stale_then = view.unhealthy.get(owner).is_some_and(|health| now.since(*at) <= health.stale_for);
             if was_stale_then && may_replace(view, owner) {
                 reallocated.insert(*vip);
             }
@@ -48,11 +48,11 @@ impl<'a> Faults<'a> {
     }
 
     pub(crate) fn carrier(&self, node: &NodeName) -> Carrier {
-        self.view.faults.get(node).map(|health| health.carrier).unwrap_or_default()
+        self.view.unhealthy.get(node).map(|health| health.carrier).unwrap_or_default()
     }
 
     fn is_cut_off(&self, node: &NodeName) -> bool {
-        self.had_api_server && self.view.faults.get(node).is_some_and(|health| health.is_cut_off())
+        self.had_api_server && self.view.unhealthy.get(node).is_some_and(|health| health.is_cut_off())
     }
 
     /// The nodes that may replace an owner without the API server. `None` for other owners.
@@ -75,7 +75,7 @@ impl<'a> Faults<'a> {
 
     /// The nodes that can serve this vip in Layer 2. `None` if no node has a fault.
     pub(crate) fn nodes_able_to_serve(&self, vip: &Vip<'_>) -> Option<NodeSet> {
-        if self.view.faults.is_empty() {
+        if self.view.unhealthy.is_empty() {
             return None;
         }
         let facts = VipFacts {
@@ -95,7 +95,7 @@ impl<'a> Faults<'a> {
             return false;
         }
 
-        // `Faults::successors` decides about an owner without the API server.
+        // `NodeHealth::successors` decides about an owner without the API server.
         let is_cut_off = !is_owner && self.is_cut_off(node);
         if facts.is_local {
             // The node uses only its own pods, so the carrier of its cluster link does not matter.
@@ -125,12 +125,12 @@ impl<'a> Faults<'a> {
 /// True if this node takes a vip that `owner` may not announce, without an offer. A speaker with old objects never does
 /// this, so two nodes cannot take a vip from each other.
 pub(crate) fn may_replace(view: &LocalView, owner: &NodeName) -> bool {
-    view.current_since.is_some() && view.faults.get(owner).is_some_and(|health| health.is_stale())
+    view.current_since.is_some() && view.unhealthy.get(owner).is_some_and(|health| health.is_stale())
 }
 
 /// When this node can begin to judge the nodes without the API server.
 pub(crate) fn next_change(view: &LocalView) -> Option<Timestamp> {
-    if view.faults.is_empty() {
+    if view.unhealthy.is_empty() {
         return None;
     }
     view.current_since.map(|since| since + Health::CUT_OFF_AFTER)

@@ -16,7 +16,7 @@ use crate::{FullSnapshot, Snapshot};
 /// `reduced` equal and cause no decision.
 #[derive(Debug, Clone)]
 pub struct Objects {
-    /// All that a decision reads while [`LocalView::faults`](crate::LocalView::faults) is empty.
+    /// All that a decision reads while [`LocalView::unhealthy`](crate::LocalView::unhealthy) is empty.
     pub reduced: Arc<Snapshot>,
     /// The complete endpoints.
     pub pods: EndpointsMap,

@@ -299,7 +299,7 @@ impl<'a> Round<'a> {
 fn last_resort_candidacy(vip: &Vip<'_>, rank: Option<usize>, view: &LocalView) -> Option<Candidacy> {
     let rank = u32::try_from(rank?).unwrap_or(u32::MAX);
     // Better nodes may need many seconds to probe a new vip. But a stale node does not know the vip at all.
-    let is_being_probed = vip.is_new && view.faults.is_empty();
+    let is_being_probed = vip.is_new && view.unhealthy.is_empty();
     if is_being_probed || view.owners.contains_key(&vip.address) {
         return None;
     }

@@ -62,7 +62,7 @@ pub struct LocalView {
     /// The nodes that are alive and ready, including this node.
     pub candidates: BTreeSet<NodeName>,
     /// The nodes whose link to the cluster has a fault, by their hellos. This node may be one of them.
-    pub faults: BTreeMap<NodeName, Health>,
+    pub unhealthy: BTreeMap<NodeName, Health>,
     /// For each LAN of this node: the nodes whose links there are not good. This node may be one of them.
     pub bad_links: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>>,
     /// The vips of this node for which its link counts as lossy, because a flood to another vip fills it.
@@ -118,7 +118,7 @@ impl LocalView {
             gateways: BTreeSet::new(),
             default_next_hops: BTreeSet::new(),
             candidates: BTreeSet::new(),
-            faults: BTreeMap::new(),
+            unhealthy: BTreeMap::new(),
             bad_links: BTreeMap::new(),
             crowded_out: BTreeSet::new(),
             current_since: None,

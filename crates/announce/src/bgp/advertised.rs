@@ -223,7 +223,7 @@ impl<'a> Inputs<'a> {
             others: self.other_next_hops(own, &nodes),
             has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
             is_drained,
-            is_last_resort: candidates.faults.lowers_preference(vip) || self.lacks_data_path(own, vip, eip, &nodes),
+            is_last_resort: candidates.health.lowers_preference(vip) || self.lacks_data_path(own, vip, eip, &nodes),
             is_pod_replaced: kept_until.is_some(),
             withdraw_at,
         })

@@ -1083,7 +1083,8 @@ fn node_without_its_cluster_link_lowers_the_preference_of_routes_to_other_nodes_
         let mut snapshot = bgp_site(2, 1);
         edit_service(&mut snapshot, "s0", |service| service.traffic_policy = policy);
         put_endpoints(&mut snapshot, "s0", pods);
-        let view = LocalView { faults: [(node_name(0), Health { carrier, ..Health::default() })].into(), ..view(0, 2) };
+        let view =
+            LocalView { unhealthy: [(node_name(0), Health { carrier, ..Health::default() })].into(), ..view(0, 2) };
 
         let plan = decide_for(&snapshot, &view, &mut Memory::default(), at(1)).bgp;
         let route = plan.routes("leaf1", None, &snapshot.nodes, &view.node).into_values().next().unwrap();
@@ -1126,7 +1127,7 @@ fn drained_node_keeps_its_route_if_the_other_node_has_lost_its_cluster_link() {
     use ironlb_model::{Carrier, Health};
     let (mut site, mut view) = (bgp_site(2, 1), view(0, 2));
     edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Annotation));
-    view.faults.insert(node_name(1), Health { carrier: Carrier::Lost, ..Health::default() });
+    view.unhealthy.insert(node_name(1), Health { carrier: Carrier::Lost, ..Health::default() });
 
     let plan = decide_for(&site, &view, &mut Memory::default(), at(1)).bgp;
 

@@ -23,7 +23,7 @@ fn view(node: u32, owner: u32, health: Health, current_for: Option<u64>) -> Loca
     LocalView {
         interfaces: interfaces(node),
         candidates: [0, 1].map(node_name).into(),
-        faults: [(node_name(0), health)].into(),
+        unhealthy: [(node_name(0), health)].into(),
         current_since: current_for.map(|seconds| NOW - Duration::from_secs(seconds)),
         owners: [(vip(0), node_name(owner))].into(),
         ..LocalView::new(node_name(node))
@@ -149,7 +149,7 @@ fn an_owner_without_the_api_server_is_not_replaced_by_a_worse_node() {
 fn an_owner_without_its_cluster_link_hands_over_if_the_node_of_the_pod_lacks_only_the_api_server() {
     let (mut site, mut view) = (site(2, 1), view(0, 0, carrier(Carrier::Lost), Some(100)));
     put_endpoints(&mut site, "s0", &[1]);
-    view.faults.insert(node_name(1), stale(100));
+    view.unhealthy.insert(node_name(1), stale(100));
 
     let found = candidacy(&site, &view, &mut Memory::default(), NOW);
 

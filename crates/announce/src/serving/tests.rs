@@ -240,7 +240,7 @@ fn a_last_resort_claims_a_new_vip_only_if_the_common_node_may_not_know_it() {
     let decided = decide(&site, &view, &Memory::default(), Timestamp::ZERO);
     assert_eq!(decided.candidacies.get(&vip(0)), None, "node 0 probes the vip");
 
-    view.faults.insert(node_name(0), Health { stale_for: std::time::Duration::from_secs(20), ..Health::default() });
+    view.unhealthy.insert(node_name(0), Health { stale_for: std::time::Duration::from_secs(20), ..Health::default() });
     let decided = decide(&site, &view, &Memory::default(), Timestamp::ZERO);
     assert!(matches!(decided.candidacies[&vip(0)], (_, Candidacy::LastResort { .. })));
 }

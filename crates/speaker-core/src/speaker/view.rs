@@ -38,7 +38,7 @@ impl Speaker {
             can_reach,
             gateways,
             default_next_hops: self.facts.default_next_hops.clone(),
-            faults: self.unhealthy_nodes(),
+            unhealthy: self.unhealthy_nodes(),
             bad_links: self.bad_links(&candidates),
             crowded_out: self.lans.values().flat_map(Lan::crowded_out).collect(),
             candidates,
