@@ -36,7 +36,8 @@ impl Boot {
     pub(crate) fn advanced(self, snapshot: &Snapshot, view: &LocalView, now: Timestamp) -> Option<Self> {
         // Some clusters have no health server. The report of this node may be from before the boot.
         let mut others = snapshot.speakers.values().filter(|report| report.ready && report.node != view.node);
-        let awaits_health = view.kube_proxy != Some(true) && others.any(|report| report.kube_proxy == Some(true));
+        let awaits_health =
+            !view.faults.has_healthy_kube_proxy() && others.any(|report| report.faults.has_healthy_kube_proxy());
         let health_wait = if awaits_health { HEALTH_WAIT } else { Duration::ZERO };
 
         let latest = now + self.delay + health_wait;

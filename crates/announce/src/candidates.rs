@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    Carrier, Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeIndex, NodeKey, NodeName, NodeRank, NodeSet,
-    Preference, SpeakerSummary, Timestamp,
+    Carrier, Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeFault, NodeFaults, NodeIndex, NodeKey,
+    NodeName, NodeRank, NodeSet, Preference, Role, SpeakerSummary, Timestamp,
 };
 
-use crate::data_path::DataPaths;
+use crate::data_path::{DataPaths, Scope};
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::NodeHealth;
 use crate::interface::{Nic, own_nics, reported_nics};
-use crate::{ExcludeLabel, LocalView, Memory, Snapshot, WithholdCause};
+use crate::{LocalView, Memory, Snapshot, WithholdCause};
 
 /// The families of some sessions, by the name of the BgpPeer.
 pub(crate) type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
@@ -45,8 +45,7 @@ pub(crate) struct Candidate<'a> {
     is_down: bool,
     /// True if the node is in [`LocalView::unhealthy`].
     is_unhealthy: bool,
-    /// True if its kube-proxy answers. `None` if that is not known.
-    kube_proxy: Option<bool>,
+    faults: NodeFaults,
     /// The families in which it forwards packets. `None` without a report.
     forwards: Option<&'a BTreeSet<IpFamily>>,
     pub(crate) report: Option<&'a SpeakerSummary>,
@@ -59,7 +58,7 @@ impl Candidate<'_> {
         self.rank.preference == Preference::Healthy
             && self.node.ready
             && !self.is_unhealthy
-            && self.kube_proxy == Some(true)
+            && self.faults.has_healthy_kube_proxy()
     }
 
     /// True if clients behind the gateway of this Eip may get no replies from the node.
@@ -77,7 +76,7 @@ impl Candidate<'_> {
 
     /// True if this node reports its rules for connection draining, and a healthy kube-proxy.
     fn forwards(&self, family: IpFamily) -> bool {
-        self.kube_proxy == Some(true) && self.forwards.is_some_and(|families| families.contains(&family))
+        self.faults.has_healthy_kube_proxy() && self.forwards.is_some_and(|families| families.contains(&family))
     }
 }
 
@@ -109,7 +108,7 @@ pub(crate) struct Candidates<'a> {
     pub(crate) why_not_candidate: WithholdCause,
     /// The nodes of each preference, best first.
     pub(crate) by_preference: Vec<NodeSet>,
-    /// `by_preference` with each set divided: first the nodes whose kube-proxy answers, then the others. Nodes in
+    /// `by_preference` with each set divided: first the nodes in `first_owners`, then the others. Nodes in
     /// [`LocalView::unhealthy`] come after all others.
     pub(crate) tiers: Rc<[NodeSet]>,
     /// The nodes that are not drained.
@@ -120,14 +119,16 @@ pub(crate) struct Candidates<'a> {
     pub(crate) excluded_vips: BTreeSet<IpAddr>,
     /// The nodes whose network works.
     pub(crate) connected: NodeSet,
-    /// The nodes whose kube-proxy is not known to fail.
-    pub(crate) with_proxy: NodeSet,
-    /// A family is missing if its data path works on all nodes.
-    pub(crate) data_paths: BTreeMap<IpFamily, DataPaths>,
+    /// The nodes that no fault makes the last choice as an owner in Layer 2.
+    pub(crate) first_owners: NodeSet,
+    /// The same for BGP routes.
+    pub(crate) first_advertisers: NodeSet,
+    /// A scope is missing if the data path works on all nodes.
+    data_paths: BTreeMap<Scope, DataPaths>,
     /// The nodes whose kubelet and kube-proxy have both stopped, as when k3s exits. They send connections to pods that
     /// may be gone.
     pub(crate) stopped: NodeSet,
-    /// The nodes of the best preference that are Ready, have no fault, and whose kube-proxy answers.
+    /// The nodes of the best preference that are Ready, are not in [`LocalView::unhealthy`], and whose kube-proxy answers.
     pub(crate) healthy: NodeSet,
     /// A family is missing if no cordoned node hands its vips over.
     pub(crate) cordons: BTreeMap<IpFamily, Cordon>,
@@ -164,23 +165,24 @@ impl<'a> Candidates<'a> {
         let nodes = list_candidates(names, snapshot, view, memory, now);
         let names: Vec<_> = nodes.iter().map(|one| one.name).collect();
         let index = NodeIndex::new(names.iter().copied());
-        // Some clusters have no kube-proxy at all.
-        let has_kube_proxy = nodes.iter().any(|one| one.kube_proxy == Some(true));
-        let with_proxy = NodeSet::of(&nodes, |one| !has_kube_proxy || one.kube_proxy != Some(false));
+        let has_kube_proxy = nodes.iter().any(|one| one.faults.has_healthy_kube_proxy());
+        let chosen_first = |role| NodeSet::of(&nodes, |one| !one.faults.is_chosen_last(role, has_kube_proxy));
+        let first_owners = chosen_first(Role::Layer2Owner);
         let preferences = [Preference::Healthy, Preference::Impaired, Preference::Excluded, Preference::Disconnected];
 
         Self {
             own: index.get(&view.node),
             why_not_candidate: why_not_candidate(snapshot, view),
             by_preference: preferences.map(|wanted| NodeSet::of(&nodes, |one| one.rank.preference == wanted)).into(),
-            tiers: tiers(&nodes, &with_proxy),
+            tiers: tiers(&nodes, &first_owners),
             not_drained: NodeSet::of(&nodes, |one| one.rank.drain.is_none()),
             not_excluded: NodeSet::of(&nodes, |one| !one.node.excluded),
             excluded_vips: memory.excluded_vips.clone(),
             connected: NodeSet::of(&nodes, |one| one.rank.preference != Preference::Disconnected),
-            with_proxy,
+            first_owners,
+            first_advertisers: chosen_first(Role::BgpRoutes),
             data_paths: memory.data_path_changes.classify(&names, snapshot, view),
-            stopped: NodeSet::of(&nodes, |one| one.is_down && one.kube_proxy == Some(false)),
+            stopped: NodeSet::of(&nodes, |one| one.is_down && one.faults.contains(NodeFault::KubeProxyDown)),
             healthy: NodeSet::of(&nodes, Candidate::is_healthy),
             cordons: cordons(&nodes, view),
             blocked: blocked_nodes(snapshot, view, &index),
@@ -210,6 +212,11 @@ impl<'a> Candidates<'a> {
         tiers.into_values().collect()
     }
 
+    /// The nodes by the state of their data path for this vip. `None` if it works on all nodes.
+    pub(crate) fn data_paths(&self, role: Role, vip: IpAddr) -> Option<&DataPaths> {
+        self.data_paths.get(&(role, IpFamily::of(vip)))
+    }
+
     /// True if the node is not drained, and has a network and a carrier.
     pub(crate) fn is_working(&self, n: usize) -> bool {
         self.nodes.get(n).is_some_and(|one| one.rank.is_working() && self.health.carrier(one.name) == Carrier::Up)
@@ -226,7 +233,7 @@ impl<'a> Candidates<'a> {
         self.nodes[node].rank.preference == Preference::Excluded
             && others
                 .iter()
-                .any(|n| self.nodes[n].rank.preference == Preference::Healthy && self.with_proxy.contains(n))
+                .any(|n| self.nodes[n].rank.preference == Preference::Healthy && self.first_owners.contains(n))
     }
 
     /// `None` if this node is not a candidate.
@@ -254,12 +261,12 @@ fn list_candidates<'a>(
     let is_majority_down = is_majority_down(snapshot);
     let mut candidates = Vec::with_capacity(names.len());
     for (name, node) in names.iter().filter_map(|name| snapshot.nodes.get_key_value(name)) {
-        if is_never_candidate(node, view) {
+        if view.exclude_label.bars(node) {
             continue;
         }
 
         let is_down = is_down(node, memory, now) && !is_majority_down;
-        let is_excluded = node.excluded && view.exclude_label == ExcludeLabel::LastResort;
+        let is_excluded = view.exclude_label.makes_last_resort(node);
         let rank = NodeRank::of(node, is_excluded, is_down, is_disconnected(node, memory, now));
 
         // The view of this node is newer than its report.
@@ -273,7 +280,7 @@ fn list_candidates<'a>(
             rank,
             is_down,
             is_unhealthy: view.unhealthy.contains_key(name),
-            kube_proxy: if is_own { view.kube_proxy } else { report.and_then(|report| report.kube_proxy) },
+            faults: if is_own { view.faults.clone() } else { report.map(|one| one.faults.clone()).unwrap_or_default() },
             forwards: if is_own { Some(&view.forwards) } else { report.map(|report| &report.forwards) },
             report,
             restarting: memory.restarts.nodes.get(name).cloned(),
@@ -285,16 +292,16 @@ fn list_candidates<'a>(
 fn why_not_candidate(snapshot: &Snapshot, view: &LocalView) -> WithholdCause {
     match snapshot.nodes.get(&view.node) {
         None => WithholdCause::NodeMissing,
-        Some(node) if is_never_candidate(node, view) => WithholdCause::ExcludedByLabel,
+        Some(node) if view.exclude_label.bars(node) => WithholdCause::ExcludedByLabel,
         Some(_) => WithholdCause::SpeakerNotReady,
     }
 }
 
-fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Rc<[NodeSet]> {
+fn tiers(nodes: &[Candidate<'_>], first_owners: &NodeSet) -> Rc<[NodeSet]> {
     let mut tiers = BTreeMap::new();
     for (n, candidate) in nodes.iter().enumerate() {
         // The smallest key is best, and its first part takes precedence.
-        let key = (candidate.is_unhealthy, candidate.rank.preference, !with_proxy.contains(n));
+        let key = (candidate.is_unhealthy, candidate.rank.preference, !first_owners.contains(n));
         tiers.entry(key).or_insert_with(|| NodeSet::none(nodes.len())).insert(n);
     }
     tiers.into_values().collect()
@@ -338,11 +345,6 @@ fn blocked_nodes<'a>(
         }
     }
     blocked
-}
-
-/// True if this node announces nothing, even if no other node can announce a vip.
-pub(crate) fn is_never_candidate(node: &Node, view: &LocalView) -> bool {
-    node.excluded && view.exclude_label == ExcludeLabel::Strict
 }
 
 /// True if the node has been without network for [`DISCONNECTED_FOR`], or its network never worked.

@@ -2,9 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{
-    Carrier, DepartureCause, IpFamily, LinkQuality, Node, NodeName, ServiceId, SpeakerSummary, TrafficPolicy,
-};
+use ironlb_model::{Carrier, DepartureCause, IpFamily, LinkQuality, Node, NodeName, Role, ServiceId, TrafficPolicy};
 
 use crate::{ExcludeLabel, Layer2Spec, LocalView, Snapshot};
 
@@ -27,7 +25,8 @@ pub fn why_handed_over(
     // A state that this node has too is not the cause.
     let only_there = |has: &dyn Fn(&Node) -> bool| has(node) && !has(own);
     let cannot_forward = |node: &Node| {
-        node.network_unavailable || snapshot.speakers.get(&node.name).is_some_and(|one| drops_traffic(one, family))
+        let report = snapshot.speakers.get(&node.name);
+        node.network_unavailable || report.is_some_and(|report| report.faults.gives_way(Role::Layer2Owner, family))
     };
 
     let causes = [
@@ -45,10 +44,6 @@ pub fn why_handed_over(
     causes.into_iter().find(|(_, applies)| *applies).map_or(DepartureCause::Unknown, |(cause, _)| cause)
 }
 
-fn drops_traffic(report: &SpeakerSummary, family: IpFamily) -> bool {
-    report.missing_proxy_rules.contains(&family) || report.ip_forwarding_disabled.contains(&family)
-}
-
 /// True if the Service needs a pod on the owner, and this node has none.
 fn lacks_pod(node: &NodeName, service: &ServiceId, family: IpFamily, snapshot: &Snapshot) -> bool {
     let is_local = snapshot.services.get(service).is_some_and(|one| one.traffic_policy == TrafficPolicy::Local);
@@ -60,7 +55,7 @@ fn lacks_pod(node: &NodeName, service: &ServiceId, family: IpFamily, snapshot: &
 mod tests {
     use std::sync::Arc;
 
-    use ironlb_model::{DrainCause, Health};
+    use ironlb_model::{DrainCause, Health, NodeFault};
 
     use super::*;
     use crate::site::{edit_node, edit_service, node_name, put_endpoints, site};
@@ -74,7 +69,9 @@ mod tests {
             put_endpoints(site, &name, pods);
         }
         fn lose_rules(site: &mut Snapshot, node: u32, family: IpFamily) {
-            Arc::make_mut(site.speakers.get_mut(&node_name(node)).unwrap()).missing_proxy_rules.insert(family);
+            Arc::make_mut(site.speakers.get_mut(&node_name(node)).unwrap())
+                .faults
+                .extend([NodeFault::MissingProxyRules(family)]);
         }
 
         let rows: [(DepartureCause, Change); 12] = [

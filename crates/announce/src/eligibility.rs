@@ -11,9 +11,11 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ironlb_model::{Choices, Eip, InterfaceName, IpFamily, Node, NodeName, NodeSet, Prefix, SpeakerSummary, is_subnet};
+use ironlb_model::{
+    Choices, Eip, InterfaceName, IpFamily, Node, NodeName, NodeSet, Prefix, Role, SpeakerSummary, is_subnet,
+};
 
-use crate::candidates::{Candidate, Candidates, Cordon, Links, is_never_candidate};
+use crate::candidates::{Candidate, Candidates, Cordon, Links};
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::reporter::reports_for;
 use crate::serving::unserved;
@@ -37,7 +39,7 @@ enum Rule {
     Health,
     /// The network of the node works. If not, connections do not reach pods on other nodes.
     Network,
-    /// The node has kube-proxy's rules, and IP forwarding is on (`data_path.rs`). Otherwise, new connections fail.
+    /// No [`NodeFault`](ironlb_model::NodeFault) makes the node give way (`data_path.rs`).
     DataPath,
     /// The node is not drained.
     Drain,
@@ -487,7 +489,7 @@ impl<'a> EipRules<'a> {
             preferred.extend(candidates.health.nodes_able_to_serve(vip));
             preferred.push(candidates.connected.clone());
         }
-        preferred.extend(self.with_data_path(candidates, vip.address, owner).cloned());
+        preferred.extend(self.with_data_path(candidates, Role::SharedVip, vip.address, owner).cloned());
         let (good, not_lossy) =
             self.links_for(candidates, vip.address).map(|links| link_preferences(links, vip.address, owner)).unzip();
         preferred.extend(not_lossy);
@@ -535,7 +537,7 @@ impl<'a> EipRules<'a> {
             rules.push((Rule::Health, Cow::Owned(able)));
         }
         rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
-        if let Some(nodes) = self.with_data_path(candidates, vip.address, owner) {
+        if let Some(nodes) = self.with_data_path(candidates, Role::Layer2Owner, vip.address, owner) {
             rules.push((Rule::DataPath, Cow::Borrowed(nodes)));
         }
         // A node that is not heard counts as lossy. It would never take an offer, so it ranks below a drained node.
@@ -556,7 +558,7 @@ impl<'a> EipRules<'a> {
         if let Some(successors) = self.successors_after_cordon(candidates, vip.address, owner) {
             rules.push((Rule::Cordon, Cow::Owned(successors)));
         }
-        if let Some(successors) = candidates.health.successors(vip, &candidates.with_proxy) {
+        if let Some(successors) = candidates.health.successors(vip, &candidates.first_owners) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
             // A cordoned node would offer the vip at once, and the old owner could take it back.
             rules.push((Rule::Contact, Cow::Borrowed(&candidates.healthy)));
@@ -567,10 +569,11 @@ impl<'a> EipRules<'a> {
     fn with_data_path<'c>(
         &self,
         candidates: &'c Candidates<'_>,
+        role: Role,
         vip: IpAddr,
         owner: Option<usize>,
     ) -> Option<&'c NodeSet> {
-        let rules = candidates.data_paths.get(&IpFamily::of(vip))?;
+        let rules = candidates.data_paths(role, vip)?;
         if self.is_layer2 { rules.preferred_in_layer2(owner) } else { rules.preferred_in_bgp(candidates.own?) }
     }
 
@@ -678,7 +681,7 @@ impl<'a> EipRules<'a> {
         let mut lans: BTreeMap<Prefix, BTreeSet<Prefix>> = BTreeMap::new();
         for report in snapshot.speakers.values() {
             let Some(node) = snapshot.nodes.get(&report.node) else { continue };
-            if is_never_candidate(node, view) {
+            if view.exclude_label.bars(node) {
                 continue;
             }
 

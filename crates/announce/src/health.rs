@@ -11,7 +11,7 @@ use ironlb_model::{Carrier, Health, IpFamily, NodeName, NodeSet, Service, Timest
 use crate::vips::Vip;
 use crate::{LocalView, Memory};
 
-/// The faults of the nodes, as far as this node can judge them.
+/// Which nodes have lost their cluster link or the API server, as far as this node can judge that.
 #[derive(Debug)]
 pub(crate) struct NodeHealth<'a> {
     /// In the order of their indexes in a [`NodeSet`].
@@ -59,13 +59,13 @@ impl<'a> NodeHealth<'a> {
     ///
     /// Such an owner may still serve. So this is the last rule: a node that any other rule excludes does not get the
     /// vip.
-    pub(crate) fn successors(&self, vip: &Vip<'_>, with_proxy: &NodeSet) -> Option<NodeSet> {
+    pub(crate) fn successors(&self, vip: &Vip<'_>, first_owners: &NodeSet) -> Option<NodeSet> {
         let owner = self.view.owners.get(&vip.address).filter(|owner| self.is_cut_off(owner))?;
         if !vip.has_endpoint_besides(|node| self.is_isolated(node)) {
             return None;
         }
         let mut successors = NodeSet::of(&self.candidates, |node| *node != owner);
-        successors.intersect(with_proxy);
+        successors.intersect(first_owners);
         Some(successors)
     }
 
@@ -73,7 +73,7 @@ impl<'a> NodeHealth<'a> {
         self.carrier(node) == Carrier::Lost || self.is_cut_off(node)
     }
 
-    /// The nodes that can serve this vip in Layer 2. `None` if no node has a fault.
+    /// The nodes that can serve this vip in Layer 2. `None` if all nodes are healthy.
     pub(crate) fn nodes_able_to_serve(&self, vip: &Vip<'_>) -> Option<NodeSet> {
         if self.view.unhealthy.is_empty() {
             return None;
@@ -161,7 +161,7 @@ fn identity_hash(service: &Service) -> u64 {
 }
 
 impl Vip<'_> {
-    /// An endpoint on an unknown node counts. All nodes are known while a node has a fault.
+    /// An endpoint on an unknown node counts. All nodes are known while a node is unhealthy.
     fn has_endpoint_besides(&self, is_on: impl Fn(&NodeName) -> bool) -> bool {
         let family = IpFamily::of(self.address);
         let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ironlb_model::NodeFault::IpForwardingDisabled;
 use ironlb_model::{Interfaces, IpFamily, SpeakerReport};
 
 use crate::{Announcements, other_proxy};
@@ -44,7 +45,7 @@ impl IpForwarding {
             let (mut off, on): (Vec<_>, Vec<_>) =
                 decided.ipv4_interfaces.iter().map(path_of).partition(|path| is_off(path));
             // A node has no interface while its BGP sessions are down. That must not end the state, so each one counts.
-            if decided.ipv4_interfaces.is_empty() && report.ip_forwarding_disabled.contains(&IpFamily::V4) {
+            if decided.ipv4_interfaces.is_empty() && report.faults.contains(IpForwardingDisabled(IpFamily::V4)) {
                 off = interfaces.by_name.keys().map(path_of).filter(|path| is_off(path)).collect();
             }
             // `ip_forward` also covers the interfaces of the pods, which the replies need.
@@ -71,14 +72,15 @@ fn vips(decided: &Announcements) -> impl Iterator<Item = &IpAddr> {
 /// forwards open connections only if it has read kube-proxy's mode.
 fn has_kube_proxy(report: &SpeakerReport, interfaces: &Interfaces) -> bool {
     // A kube-proxy that stops must not end the state.
-    let was_seen = report.kube_proxy == Some(true) || !report.ip_forwarding_disabled.is_empty();
+    let was_disabled = report.faults.iter().any(|fault| matches!(fault, IpForwardingDisabled(_)));
+    let was_seen = report.faults.has_healthy_kube_proxy() || was_disabled;
     !report.forwards.is_empty() || (was_seen && other_proxy(interfaces).is_none())
 }
 
 #[cfg(test)]
 mod tests {
     use ironlb_model::IpFamily::{V4, V6};
-    use ironlb_model::Timestamp;
+    use ironlb_model::{NodeFaults, Timestamp};
 
     use super::*;
     use crate::site::{interface, interfaces, ip, node_name, site, vip};
@@ -92,7 +94,7 @@ mod tests {
 
     fn lose_sessions(decided: &mut Announcements, _: &mut Interfaces) {
         decided.ipv4_interfaces.clear();
-        decided.report.ip_forwarding_disabled.insert(V4);
+        decided.report.faults.extend([IpForwardingDisabled(V4)]);
     }
 
     #[test]
@@ -150,13 +152,17 @@ mod tests {
             Row {
                 name: "kube-proxy stops",
                 change: |decided, _| {
-                    decided.report.kube_proxy = Some(false);
-                    decided.report.ip_forwarding_disabled.insert(V4);
+                    decided.report.faults = NodeFaults::with_kube_proxy(Some(false));
+                    decided.report.faults.extend([IpForwardingDisabled(V4)]);
                 },
                 ..broken
             },
             Row { name: "forwarding returns without sessions", change: lose_sessions, off: &[], ..working },
-            Row { name: "no kube-proxy", change: |decided, _| decided.report.kube_proxy = Some(false), ..working },
+            Row {
+                name: "no kube-proxy",
+                change: |decided, _| decided.report.faults = NodeFaults::with_kube_proxy(Some(false)),
+                ..working
+            },
             Row { name: "Cilium answers the health check", change: |_, interfaces| add_cilium(interfaces), ..working },
             Row {
                 name: "Cilium beside kube-proxy",
@@ -173,7 +179,7 @@ mod tests {
             let mut view = LocalView {
                 interfaces: interfaces(0),
                 candidates: [node_name(0)].into(),
-                kube_proxy: Some(true),
+                faults: NodeFaults::with_kube_proxy(Some(true)),
                 ..LocalView::new(node_name(0))
             };
             let mut decided = step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
@@ -189,7 +195,11 @@ mod tests {
 
     #[test]
     fn ipv6_forwards_on_an_interface_with_force_forwarding() {
-        let view = LocalView { interfaces: interfaces(0), kube_proxy: Some(true), ..LocalView::new(node_name(0)) };
+        let view = LocalView {
+            interfaces: interfaces(0),
+            faults: NodeFaults::with_kube_proxy(Some(true)),
+            ..LocalView::new(node_name(0))
+        };
         let mut decided = step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
         decided.withheld = [(ip("fd00::1"), crate::WithholdCause::NoPool)].into();
 
@@ -208,7 +218,7 @@ mod tests {
             let view = LocalView {
                 interfaces: interfaces(node),
                 candidates: (0..3).map(node_name).collect(),
-                kube_proxy: Some(true),
+                faults: NodeFaults::with_kube_proxy(Some(true)),
                 ..LocalView::new(node_name(node))
             };
             let decided = step(&site(3, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use ironlb_model::{
     BlockedPath, DefaultGateway, ExcludeLabel, Health, InterfaceName, Interfaces, IpFamily, LinkQuality, MacAddr,
-    NodeName, Prefix, RouterIdentity, Timestamp,
+    NodeFaults, NodeName, Prefix, RouterIdentity, Timestamp,
 };
 
 /// What a decision needs to know of a BGP session that is up. The speaker takes it from the status of the session, for
@@ -61,7 +61,7 @@ pub struct LocalView {
     pub default_next_hops: BTreeSet<DefaultGateway>,
     /// The nodes that are alive and ready, including this node.
     pub candidates: BTreeSet<NodeName>,
-    /// The nodes whose link to the cluster has a fault, by their hellos. This node may be one of them.
+    /// The nodes that have lost their cluster link or the API server, by their hellos. This node may be one of them.
     pub unhealthy: BTreeMap<NodeName, Health>,
     /// For each LAN of this node: the nodes whose links there are not good. This node may be one of them.
     pub bad_links: BTreeMap<InterfaceName, BTreeMap<NodeName, LinkQuality>>,
@@ -78,12 +78,8 @@ pub struct LocalView {
     pub used: BTreeMap<IpAddr, MacAddr>,
     /// The vips of other nodes for which the owner is not the only host that answers, and the hosts that answer.
     pub wrong_answers: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
-    /// True if kube-proxy on this node answers. `None` before it was asked.
-    pub kube_proxy: Option<bool>,
-    /// The families in which the node has lost kube-proxy's nftables table.
-    pub missing_proxy_rules: BTreeSet<IpFamily>,
-    /// The families in which the node passes no packets to pods, because IP forwarding is off.
-    pub ip_forwarding_disabled: BTreeSet<IpFamily>,
+    /// What this speaker has found wrong with its node.
+    pub faults: NodeFaults,
     /// The families in which this node forwards packets of connections that it does not know.
     pub forwards: BTreeSet<IpFamily>,
     /// The paths on which forwarded packets do not reach this node.
@@ -126,9 +122,7 @@ impl LocalView {
             owners: BTreeMap::new(),
             used: BTreeMap::new(),
             wrong_answers: BTreeMap::new(),
-            kube_proxy: None,
-            missing_proxy_rules: BTreeSet::new(),
-            ip_forwarding_disabled: BTreeSet::new(),
+            faults: NodeFaults::default(),
             forwards: BTreeSet::new(),
             blocked_paths: BTreeSet::new(),
             is_returning: false,

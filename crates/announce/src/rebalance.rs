@@ -169,7 +169,7 @@ impl<'a> Group<'a> {
 mod tests {
     use std::sync::Arc;
 
-    use ironlb_model::IpFamily;
+    use ironlb_model::{IpFamily, NodeFault, NodeFaults};
     use ironlb_testkit::site::*;
 
     use super::*;
@@ -349,7 +349,7 @@ mod tests {
         assert_eq!(rebalance(&site, ExcludeLabel::Ignore), []);
 
         for (node, report) in &mut site.speakers {
-            Arc::make_mut(report).kube_proxy = Some(*node != node_name(3));
+            Arc::make_mut(report).faults = NodeFaults::with_kube_proxy(Some(*node != node_name(3)));
         }
         assert_eq!(rebalance(&site, ExcludeLabel::LastResort), [], "kube-proxy is down");
 
@@ -361,7 +361,9 @@ mod tests {
     fn node_without_the_proxy_rules_of_the_family_gets_no_vips() {
         let mut site = owning([8, 0, 0, 0], 0);
         for (node, family) in [(1, IpFamily::V4), (2, IpFamily::V4), (3, IpFamily::V6)] {
-            Arc::make_mut(site.speakers.get_mut(&node_name(node)).unwrap()).missing_proxy_rules = [family].into();
+            Arc::make_mut(site.speakers.get_mut(&node_name(node)).unwrap())
+                .faults
+                .extend([NodeFault::MissingProxyRules(family)]);
         }
 
         let targets: Vec<_> = rebalance(&site, ExcludeLabel::default()).into_iter().map(|one| one.to).collect();

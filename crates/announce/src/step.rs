@@ -10,7 +10,7 @@ use crate::decide::decide_on;
 use crate::owners::Owners;
 use crate::takeover::{Takeover, possibly_answered_here};
 use crate::vips::{Vip, awaited, vips};
-use crate::{Announcements, ExcludeLabel, FullSnapshot, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
+use crate::{Announcements, FullSnapshot, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
 
 /// The result of [`step()`]: the whole desired state of this node, which replaces that of the last round.
 ///
@@ -99,7 +99,7 @@ fn update_owners(
 
 fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory) {
     let Some(node) = snapshot.nodes.get(&view.node) else { return };
-    let is_excluded = node.excluded && view.exclude_label == ExcludeLabel::LastResort;
+    let is_excluded = view.exclude_label.makes_last_resort(node);
     if is_excluded && memory.was_included {
         memory.excluded_vips = memory.answering.keys().copied().collect();
     }

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use ironlb_ipam::{Verdict, Vip};
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    AnnouncedServices, Condition, ConditionStatus, Eip, InterfaceName, IpFamily, NodeName, Reason, Record, ServiceId,
-    Severity, ShortVec, Snapshot, SpeakerReport, Taken, WithheldVip, is_same_lan,
+    AnnouncedServices, Condition, ConditionStatus, Eip, InterfaceName, IpFamily, NodeFault, NodeName, Reason, Record,
+    ServiceId, Severity, ShortVec, Snapshot, SpeakerReport, Taken, WithheldVip, is_same_lan,
 };
 
 use crate::causes::{Causes, Found};
@@ -151,7 +151,8 @@ impl<'a> Announcers<'a> {
 
     fn add_current_report(&mut self, node: &'a NodeName, report: &'a SpeakerReport) {
         self.current.push(report);
-        self.without_proxy_rules.extend(report.missing_proxy_rules.iter().map(|family| (node, *family)));
+        let lacks_rules = |family: &IpFamily| report.faults.contains(NodeFault::MissingProxyRules(*family));
+        self.without_proxy_rules.extend(IpFamily::ALL.into_iter().filter(lacks_rules).map(|family| (node, family)));
         self.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
         self.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
         for why in &report.withheld {

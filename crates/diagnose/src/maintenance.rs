@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use ironlb_model::well_known::annotation::DRAIN;
 use ironlb_model::{
     Eip, ExcludeLabel, Holders, InterfaceChoice, IpFamily, Node, NodeIndex, Pools, ReducedEndpoints, ReportedInterface,
-    Service, Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
+    Role, Service, Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
 };
 
 use crate::causes::names_interface;
@@ -134,16 +134,14 @@ impl OwnedVip<'_> {
             return Some(Obstacle::NoLocalEndpoint.to_string());
         }
         let report = self.snapshot.speakers.get(&node.name)?;
-        let cause = if node.excluded && self.exclude_label == ExcludeLabel::Strict {
+        let cause = if self.exclude_label.bars(node) {
             "it is excluded from load balancing, and speaker.excludeLabel is strict"
         } else if !self.is_on_lan(node) {
             "it has no working interface that the Eip allows on this LAN"
         } else if node.network_unavailable {
             "its network is unavailable"
-        } else if report.missing_proxy_rules.contains(&IpFamily::of(self.address)) {
-            "kube-proxy's nftables table is missing; restart kube-proxy there"
-        } else if report.ip_forwarding_disabled.contains(&IpFamily::of(self.address)) {
-            "IP forwarding is off"
+        } else if let Some(fault) = report.faults.why_unable_to_take_over(IpFamily::of(self.address)) {
+            fault
         } else if node.ready {
             // The report of a node that has just died is still current.
             failure_of(self.snapshot, &node.name)?
@@ -159,9 +157,8 @@ impl OwnedVip<'_> {
         if self.interface.is_some_and(|own| has_subnet_of(own, self.address)) && !is_on_subnet {
             return Some("the node that could take over is not on the subnet of the address");
         }
-        // An owner that passes no connection to a pod hands over even to a drained node.
-        let mut broken = self.owner.missing_proxy_rules.union(&self.owner.ip_forwarding_disabled);
-        if node.drain.is_some() && !broken.any(|family| *family == IpFamily::of(self.address)) {
+        // An owner that gives way hands over even to a drained node.
+        if node.drain.is_some() && !self.owner.faults.gives_way(Role::Layer2Owner, IpFamily::of(self.address)) {
             return Some("the node that could take over is drained");
         }
         None

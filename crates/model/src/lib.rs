@@ -62,6 +62,7 @@ pub use eip::{
     AnnouncedServices, Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing,
 };
 pub use election::eligibility::{Choices, ExcludeLabel, Holders, NodeRank, Preference, Served};
+pub use election::fault::{NodeFault, NodeFaults, Role};
 pub use election::node_set::{NodeIndex, NodeSet};
 pub use election::owner::{Candidacy, Carrier, Health, LinkQuality, LostHellos};
 pub use election::rendezvous::{NodeKey, VipKey, compare_preference};

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    EipName, InterfaceName, IpFamily, MacAddr, NodeName, NodeSession, Prefix, Reason, RouterIdentity, ServiceId,
-    WallTime,
+    EipName, InterfaceName, IpFamily, MacAddr, NodeFaults, NodeName, NodeSession, Prefix, Reason, RouterIdentity,
+    ServiceId, WallTime,
 };
 
 /// A conflict lasts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which
@@ -262,12 +262,8 @@ pub struct SpeakerReport {
     pub other_addresses: Vec<IpAddr>,
     /// True if kube-proxy binds the addresses of Services on this node, as it does in IPVS mode.
     pub ipvs: bool,
-    /// True if kube-proxy on the node answers. `None` if this is not known.
-    pub kube_proxy: Option<bool>,
-    /// The families in which the node has lost kube-proxy's nftables table.
-    pub missing_proxy_rules: BTreeSet<IpFamily>,
-    /// The families in which the node passes no packets to pods, because IP forwarding is off.
-    pub ip_forwarding_disabled: BTreeSet<IpFamily>,
+    /// What the speaker has found wrong with its node.
+    pub faults: NodeFaults,
     /// For each `can_reach:` target of an Eip: the interface of the node's route to it.
     pub can_reach: BTreeMap<IpAddr, InterfaceName>,
     /// The default gateways of the node.

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BlockedPath, EipName, InterfaceName, IpFamily, MacAddr, NodeName, Prefix, ReportedInterface, RouterIdentity,
-    SpeakerReport, is_same_lan,
+    BlockedPath, EipName, InterfaceName, IpFamily, MacAddr, NodeFaults, NodeName, Prefix, ReportedInterface,
+    RouterIdentity, SpeakerReport, is_same_lan,
 };
 
 /// What speakers know of each other, from the `SpeakerSummary` objects. [`SpeakerReport`] describes most fields.
@@ -29,12 +29,8 @@ pub struct SpeakerSummary {
     pub lans: BTreeSet<InterfaceName>,
     /// The addresses on the other interfaces.
     pub other_addresses: Vec<IpAddr>,
-    /// True if kube-proxy on the node answers. `None` if this is not known.
-    pub kube_proxy: Option<bool>,
-    /// The families in which the node has lost kube-proxy's nftables table.
-    pub missing_proxy_rules: BTreeSet<IpFamily>,
-    /// The families in which the node passes no packets to pods, because IP forwarding is off.
-    pub ip_forwarding_disabled: BTreeSet<IpFamily>,
+    /// What the speaker has found wrong with its node.
+    pub faults: NodeFaults,
     /// The Eips whose gateways the node cannot use.
     pub unusable_gateways: BTreeSet<EipName>,
     /// The ID of the speaker's newest key.
@@ -101,9 +97,7 @@ impl From<&SpeakerReport> for SpeakerSummary {
             can_reach: report.can_reach.clone(),
             lans: report.lans.keys().cloned().collect(),
             other_addresses: report.other_addresses.clone(),
-            kube_proxy: report.kube_proxy,
-            missing_proxy_rules: report.missing_proxy_rules.clone(),
-            ip_forwarding_disabled: report.ip_forwarding_disabled.clone(),
+            faults: report.faults.clone(),
             unusable_gateways: report.unusable_gateways.keys().cloned().collect(),
             key_id: report.key_id.clone(),
             recently_owned: report.recently_owned.iter().chain(report.owned.keys()).copied().collect(),

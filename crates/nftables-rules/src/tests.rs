@@ -10,8 +10,8 @@ use std::sync::Arc;
 use ironlb_announce::{FullSnapshot, LocalView, Memory, Objects, Snapshot, Step, step};
 use ironlb_model::{
     AddressRange, Announcement, Asn, BgpConf, BgpPeer, BlockedPath, InterfaceName, IpFamily, LocalBgpConfig, Neighbor,
-    NodeName, Peering, Pool, Port, Prefix, Reducer, Rejected, RoutingNumbers, Rules, Service, ServiceId, ServiceMap,
-    Timestamp, TrafficPolicy, Transport,
+    NodeFaults, NodeName, Peering, Pool, Port, Prefix, Reducer, Rejected, RoutingNumbers, Rules, Service, ServiceId,
+    ServiceMap, Timestamp, TrafficPolicy, Transport,
 };
 use ironlb_testkit::site::{
     edit_eip, edit_node, edit_service, eip, interface, interfaces, ip, node_address, node_name, put_endpoints,
@@ -52,14 +52,14 @@ impl Node0 {
     fn layer2(nodes: u32) -> Self {
         let mut site = site(nodes, 1);
         for report in site.speakers.values_mut().map(Arc::make_mut) {
-            (report.forwards, report.kube_proxy) = ([IpFamily::V4].into(), Some(true));
+            (report.forwards, report.faults) = ([IpFamily::V4].into(), NodeFaults::with_kube_proxy(Some(true)));
         }
         let mut view = LocalView {
             interfaces: interfaces(0),
             candidates: (0..nodes).map(node_name).collect(),
             owners: [(vip(0), node_name(0))].into(),
             forwards: [IpFamily::V4].into(),
-            kube_proxy: Some(true),
+            faults: NodeFaults::with_kube_proxy(Some(true)),
             ..LocalView::new(node_name(0))
         };
         view.interfaces.by_name.values_mut().zip(1..).for_each(|(nic, index)| nic.index = index);
@@ -326,7 +326,7 @@ fn a_cordoned_owner_hands_over_only_if_forwarding_is_known_to_work() {
         },
         Row {
             name: "kube-proxy of the successor fails",
-            change: |node| node.report(1).kube_proxy = Some(false),
+            change: |node| node.report(1).faults = NodeFaults::with_kube_proxy(Some(false)),
             moves: false,
         },
         Row {
@@ -485,19 +485,19 @@ fn an_owner_whose_kubelet_and_kube_proxy_have_stopped_hands_over_to_a_healthy_no
         Row {
             name: "kube-proxy of the owner answers",
             seconds_not_ready: 60,
-            change: |node| node.view.kube_proxy = Some(true),
+            change: |node| node.view.faults = NodeFaults::with_kube_proxy(Some(true)),
             moves: false,
         },
         Row {
             name: "kube-proxy of the successor fails",
             seconds_not_ready: 60,
-            change: |node| node.report(1).kube_proxy = Some(false),
+            change: |node| node.report(1).faults = NodeFaults::with_kube_proxy(Some(false)),
             moves: false,
         },
         Row {
             name: "kube-proxy of the successor is unknown",
             seconds_not_ready: 60,
-            change: |node| node.report(1).kube_proxy = None,
+            change: |node| node.report(1).faults = NodeFaults::with_kube_proxy(None),
             moves: false,
         },
         Row {
@@ -518,7 +518,7 @@ fn an_owner_whose_kubelet_and_kube_proxy_have_stopped_hands_over_to_a_healthy_no
     for Row { name, seconds_not_ready, change, moves } in rows {
         let mut node = Node0::layer2(2);
         edit_node(&mut node.site, 0, |own| own.ready = false);
-        node.view.kube_proxy = Some(false);
+        node.view.faults = NodeFaults::with_kube_proxy(Some(false));
         change(&mut node);
         let mut memory = Memory { not_ready_since: [(node_name(0), Timestamp::ZERO)].into(), ..Memory::default() };
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ironlb_announce::{Drain, Established, Objects, OnLinkPrefixes, ProxyAnswer, ProxyProbe, Snapshot, Step};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
-    BlockedPath, Carrier, DefaultGateway, HelloKey, HostFrame, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName,
-    Prefix, ServiceId, SpeakerReport, Timestamp, WallTime,
+    BlockedPath, Carrier, DefaultGateway, HelloKey, HostFrame, InterfaceName, Interfaces, IpFamily, MacAddr,
+    NodeFaults, NodeName, Prefix, ServiceId, SpeakerReport, Timestamp, WallTime,
 };
 use ironlb_nftables_rules::{Incarnations, LostNodes, RuleDecision};
 
@@ -28,10 +28,9 @@ pub struct LocalFacts {
     pub reconnecting: BTreeSet<String>,
     pub looping: BTreeSet<Prefix>,
     pub proxy_answers: BTreeMap<ProxyProbe, ProxyAnswer>,
-    pub kube_proxy: Option<bool>,
-    pub missing_proxy_rules: BTreeSet<IpFamily>,
-    /// `None` before the first check.
-    pub ip_forwarding_disabled: Option<BTreeSet<IpFamily>>,
+    pub faults: NodeFaults,
+    /// False until the first periodic check of the node. Until then, some faults of the last report count too.
+    pub is_node_checked: bool,
     pub forwards: BTreeSet<IpFamily>,
     pub receives_forwarded: bool,
     pub blocked_paths: BTreeSet<BlockedPath>,

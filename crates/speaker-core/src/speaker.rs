@@ -417,7 +417,7 @@ impl Speaker {
 
         let snapshot = self.delay_planned_move(snapshot);
         let view = self.view(&snapshot);
-        // A node with a fault may reach only its own pods, so their nodes now matter with the policy `Cluster` too.
+        // An unhealthy node may reach only its own pods, so their nodes now matter with the policy `Cluster` too.
         self.reads_pods = !view.unhealthy.is_empty();
         let complete = self.reads_pods.then(|| snapshot.with_endpoints(self.pods.unreduced()));
         let step = step(complete.as_ref().unwrap_or(&snapshot), &view, &mut self.memory, self.now);

@@ -18,7 +18,7 @@ use hyper_util::rt::TokioIo;
 use ironlb_announce::{MissingProxyTables, ProxyAnswer, ProxyProbe, ProxyStatus, replaces_proxy_table};
 use ironlb_host::{clock, essential_task};
 use ironlb_k8s::send_if_changed;
-use ironlb_model::{Interfaces, IpFamily};
+use ironlb_model::{Interfaces, IpFamily, NodeFault, NodeFaults};
 use ironlb_nftables_rules::{ProxyMode, ProxySettings};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -116,9 +116,12 @@ impl KubeProxy {
         self.lost_rules.borrow().clone()
     }
 
-    /// True if kube-proxy works. `None` before this is known.
-    pub(crate) fn works(&mut self) -> Option<bool> {
-        *self.works.borrow_and_update()
+    /// What the health checks and the lookups of the table have found.
+    pub(crate) fn faults(&mut self) -> NodeFaults {
+        let mut faults = NodeFaults::with_kube_proxy(*self.works.borrow_and_update());
+        faults
+            .extend(self.lost_rules.borrow().cause().into_iter().flatten().copied().map(NodeFault::MissingProxyRules));
+        faults
     }
 
     /// Asks these probes from now on, and no others.

@@ -335,7 +335,7 @@ impl SpeakerMetrics {
         *locked(&self.worker) = OfWorker {
             owned: facts.report.shared.owned_count,
             members: facts.report.members.len(),
-            kube_proxy: facts.report.shared.kube_proxy,
+            kube_proxy: facts.report.shared.faults.kube_proxy_answers(),
             withheld,
             conditions: conditions.map(|condition| (condition.type_, condition.reason)).collect(),
             peers: facts.bgp.wanted_peers(),

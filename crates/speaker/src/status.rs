@@ -15,6 +15,7 @@ use ironlb_model::{
 };
 use ironlb_nftables_rules::MissingRules;
 use ironlb_speaker_core::{MissingHellos, Report, Staleness};
+use ironlb_translate::FaultFields;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::bgp::BgpFacts;
@@ -110,6 +111,7 @@ impl SpeakerFacts {
         let mut conditions = vec![self.ready_condition()];
         conditions.extend(self.conditions());
         let unusable_gateways = self.warnings.unusable_gateways.cause();
+        let FaultFields { kube_proxy_answers, missing_proxy_rules, ip_forwarding_disabled } = (&report.faults).into();
 
         SpeakerStatus {
             version: Some(version.to_owned()),
@@ -122,9 +124,9 @@ impl SpeakerFacts {
             interfaces: Some(interfaces(report)),
             macs: texts(&report.macs),
             other_addresses: texts(&report.other_addresses),
-            kube_proxy_answers: report.kube_proxy,
-            missing_proxy_rules: texts(&report.missing_proxy_rules),
-            ip_forwarding_disabled: texts(&report.ip_forwarding_disabled),
+            kube_proxy_answers,
+            missing_proxy_rules,
+            ip_forwarding_disabled,
             unusable_gateways: unusable_gateways.map(|all| all.iter().map(gateway_entry).collect()),
             key_id: report.key_id.clone(),
             layer2: Some(self.layer2_status()),
@@ -188,14 +190,15 @@ pub(crate) fn summary_status(summary: &SpeakerSummary) -> SummaryStatus {
         can_reach: targets_through(&interface.name, &summary.can_reach),
         sends_hellos: summary.lans.contains(&interface.name).then_some(true),
     });
+    let FaultFields { kube_proxy_answers, missing_proxy_rules, ip_forwarding_disabled } = (&summary.faults).into();
     SummaryStatus {
         ready: Some(summary.ready),
         interfaces: Some(interfaces.collect()),
         macs: texts(&summary.macs),
         other_addresses: texts(&summary.other_addresses),
-        kube_proxy_answers: summary.kube_proxy,
-        missing_proxy_rules: texts(&summary.missing_proxy_rules),
-        ip_forwarding_disabled: texts(&summary.ip_forwarding_disabled),
+        kube_proxy_answers,
+        missing_proxy_rules,
+        ip_forwarding_disabled,
         unusable_gateways: texts(&summary.unusable_gateways),
         key_id: summary.key_id.clone(),
         recently_owned: texts(&summary.recently_owned),
@@ -437,7 +440,7 @@ fn count(number: impl TryInto<i64>) -> i64 {
 #[cfg(test)]
 mod tests {
     use ironlb_k8s::watch::kind::{Kind, Summaries};
-    use ironlb_model::{Asn, BgpReport, ReportedInterface, RouterIdentity};
+    use ironlb_model::{Asn, BgpReport, NodeFault, NodeFaults, ReportedInterface, RouterIdentity};
 
     use super::*;
 
@@ -449,6 +452,8 @@ mod tests {
         let reasons =
             [Reason::NoArpReply, Reason::WrongResponder, Reason::NoEndpoints].map(|reason| reason.name().to_owned());
         let prefixes = vec!["192.0.2.9/24".parse().unwrap()];
+        let mut faults = NodeFaults::with_kube_proxy(Some(true));
+        faults.extend([NodeFault::MissingProxyRules(IpFamily::V6), NodeFault::IpForwardingDisabled(IpFamily::V4)]);
         // Without `..`, so that a new field gets a value here.
         let report = SpeakerReport {
             node: NodeName::default(),
@@ -463,10 +468,8 @@ mod tests {
             }],
             other_addresses: vec![drained],
             ipvs: true,
-            kube_proxy: Some(true),
             gateways: [drained].into(),
-            missing_proxy_rules: [IpFamily::V6].into(),
-            ip_forwarding_disabled: [IpFamily::V4].into(),
+            faults,
             unusable_gateways: [("pool".into(), "why".to_owned())].into(),
             owned: [(owned, "eth0".into())].into(),
             owned_count: 1,

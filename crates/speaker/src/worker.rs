@@ -15,7 +15,7 @@ use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{SpeakerLease, Stores, send_if_changed};
 use ironlb_layer2::Layer2;
-use ironlb_model::{IpFamily, NodeName, ReducedEndpoints, Reducer, Settings, Timestamp, WallTime};
+use ironlb_model::{IpFamily, NodeFault, NodeName, ReducedEndpoints, Reducer, Settings, Timestamp, WallTime};
 use ironlb_speaker_core::{Decision, Input, LocalFacts, pause_after};
 use ironlb_telemetry::Pings;
 use tokio::sync::{mpsc, watch};
@@ -77,7 +77,7 @@ struct Worker {
     /// `None` while this speaker does not announce.
     decision: Option<Arc<Decision>>,
     losses: Losses,
-    /// See [`LocalFacts::ip_forwarding_disabled`].
+    /// `None` before the first check.
     ip_forwarding_disabled: Option<BTreeSet<IpFamily>>,
     warnings: Warnings,
 }
@@ -216,6 +216,8 @@ impl Worker {
     fn local_facts(&mut self, stale_since: Option<Timestamp>, last_contact: Option<Timestamp>) -> LocalFacts {
         let context = &mut self.context;
         let rules = context.rules.status.borrow().decided.clone();
+        let mut faults = context.kube_proxy.faults();
+        faults.extend(self.ip_forwarding_disabled.iter().flatten().copied().map(NodeFault::IpForwardingDisabled));
         LocalFacts {
             forwards: rules.forwards,
             receives_forwarded: rules.is_receiving,
@@ -230,9 +232,8 @@ impl Worker {
             reconnecting: context.bgp.reconnecting(),
             looping: self.aggregates.looping().clone(),
             proxy_answers: context.kube_proxy.answers(),
-            kube_proxy: context.kube_proxy.works(),
-            missing_proxy_rules: context.kube_proxy.lost_rules().cause().cloned().unwrap_or_default(),
-            ip_forwarding_disabled: self.ip_forwarding_disabled.clone(),
+            faults,
+            is_node_checked: self.ip_forwarding_disabled.is_some(),
             stale_since,
             last_contact,
             booted: WallTime(clock::boot_time().as_secs().cast_signed()),

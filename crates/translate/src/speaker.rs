@@ -6,11 +6,12 @@ use std::net::IpAddr;
 use ironlb_api as api;
 use ironlb_model::well_known::PLANNED_END;
 use ironlb_model::{
-    Asn, BgpReport, BgpSummary, BlockedPath, InterfaceName, IpFamily, Issue, LanReport, MacAddr, NodeName, NodeSession,
-    ObjectRef, ReportedConflict, ReportedInterface, RouterIdentity, ServiceId, SpeakerReport, SpeakerSummary, Taken,
-    WallTime, WithheldVip,
+    Asn, BgpReport, BgpSummary, BlockedPath, InterfaceName, IpFamily, Issue, LanReport, MacAddr, NodeFaults, NodeName,
+    NodeSession, ObjectRef, ReportedConflict, ReportedInterface, RouterIdentity, ServiceId, SpeakerReport,
+    SpeakerSummary, Taken, WallTime, WithheldVip,
 };
 
+use crate::FaultFields;
 use crate::problems::Problems;
 use crate::quote::quoted;
 use crate::service::{family_of, parse_stored};
@@ -54,9 +55,11 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         interfaces,
         other_addresses: status.other_addresses.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
         ipvs: status.ipvs.unwrap_or(false),
-        kube_proxy: status.kube_proxy_answers,
-        missing_proxy_rules: texts(&status.missing_proxy_rules).filter_map(family_of).collect(),
-        ip_forwarding_disabled: texts(&status.ip_forwarding_disabled).filter_map(family_of).collect(),
+        faults: NodeFaults::from(FaultFields {
+            kube_proxy_answers: status.kube_proxy_answers,
+            missing_proxy_rules: status.missing_proxy_rules.clone(),
+            ip_forwarding_disabled: status.ip_forwarding_disabled.clone(),
+        }),
         can_reach: status.interfaces.iter().flatten().flat_map(|one| routes(&one.name, &one.can_reach)).collect(),
         gateways,
         unusable_gateways: unusable_gateways.map(|one| (one.eip.as_str().into(), one.message.clone())).collect(),
@@ -103,9 +106,11 @@ pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerSummary {
         can_reach: interfaces().flat_map(|one| routes(&one.name, &one.can_reach)).collect(),
         lans: lans.map(|interface| interface.name.as_str().into()).collect(),
         other_addresses: texts(&status.other_addresses).filter_map(parse_stored).collect(),
-        kube_proxy: status.kube_proxy_answers,
-        missing_proxy_rules: texts(&status.missing_proxy_rules).filter_map(family_of).collect(),
-        ip_forwarding_disabled: texts(&status.ip_forwarding_disabled).filter_map(family_of).collect(),
+        faults: NodeFaults::from(FaultFields {
+            kube_proxy_answers: status.kube_proxy_answers,
+            missing_proxy_rules: status.missing_proxy_rules.clone(),
+            ip_forwarding_disabled: status.ip_forwarding_disabled.clone(),
+        }),
         unusable_gateways: texts(&status.unusable_gateways).map(Into::into).collect(),
         key_id: status.key_id.clone(),
         recently_owned: texts(&status.recently_owned).filter_map(parse_stored).collect(),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, IpFamily, NodeName, NodeSet, PodKey, ServiceId, Timestamp};
+use ironlb_model::{Eip, IpFamily, NodeName, NodeSet, PodKey, Role, ServiceId, Timestamp};
 
 use super::SHUTDOWN_WAIT;
 use super::identity::{default_conf, rack_of};
@@ -143,7 +143,7 @@ impl<'a> Inputs<'a> {
         let better = NodeSet::filtered(nodes, |n| candidates.own.is_some_and(|own| candidates.is_better(n, own)));
         let delays_routes = memory.boot.is_some() || view.is_returning;
         let working = NodeSet::filtered(nodes, |n| candidates.is_working(n));
-        let stand_ins = if delays_routes { working.overlap(&candidates.with_proxy) } else { None };
+        let stand_ins = if delays_routes { working.overlap(&candidates.first_advertisers) } else { None };
 
         Self {
             routers: Routers::new(snapshot, candidates, sessions),
@@ -198,8 +198,8 @@ impl<'a> Inputs<'a> {
         let Judgment { eip, mut nodes, .. } = judgment;
 
         // Even a drained node does not leave its route to nodes with a broken data path.
-        let family = IpFamily::of(vip.address);
-        if let Some(preferred) = candidates.data_paths.get(&family).and_then(|paths| paths.preferred_in_bgp(own)) {
+        let paths = candidates.data_paths(Role::BgpRoutes, vip.address);
+        if let Some(preferred) = paths.and_then(|paths| paths.preferred_in_bgp(own)) {
             nodes.intersect(preferred);
         }
 
@@ -232,7 +232,7 @@ impl<'a> Inputs<'a> {
     /// True if the data path of this node is broken, and works on another node that can advertise the vip.
     fn lacks_data_path(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
         let family = IpFamily::of(vip.address);
-        let Some(paths) = self.candidates.data_paths.get(&family) else { return false };
+        let Some(paths) = self.candidates.data_paths(Role::BgpRoutes, vip.address) else { return false };
         let Some(successors) = paths.successors_of(own) else { return false };
         // Sharing may have narrowed `nodes` to this node, while the others no longer do so.
         let mut able = successors.iter().filter(|n| nodes.contains(*n) || vip.holders.may_need_different_nodes());

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_model::{
     ADDRESS_ASSIGNED, Announcement, Condition, ConditionStatus, DrainCause, Eip, Endpoint, Endpoints, IngressAddress,
-    InterfaceChoice, IpFamily, NodeName, OptIn, Selector, Service, ServiceId, Timestamp, TrafficPolicy, WallTime,
+    InterfaceChoice, IpFamily, NodeFaults, NodeName, OptIn, Selector, Service, ServiceId, Timestamp, TrafficPolicy,
+    WallTime,
 };
 
 use super::*;
@@ -207,8 +208,8 @@ fn a_node_whose_kube_proxy_does_not_answer_is_preferred_less() {
         let mut site = site.clone();
         let mut views = views(3);
         for (view, kube_proxy) in views.iter_mut().zip(kube_proxy) {
-            view.kube_proxy = kube_proxy;
-            Arc::make_mut(site.speakers.get_mut(&view.node).unwrap()).kube_proxy = kube_proxy;
+            view.faults = NodeFaults::with_kube_proxy(kube_proxy);
+            Arc::make_mut(site.speakers.get_mut(&view.node).unwrap()).faults = NodeFaults::with_kube_proxy(kube_proxy);
         }
         (0..30).flat_map(|n| owners(&site, vip(n), &views)).collect::<BTreeSet<NodeName>>()
     };
@@ -910,11 +911,11 @@ fn a_cordoned_owner_keeps_an_ipv6_vip_if_the_nodes_share_only_an_ipv4_subnet() {
     put_service(&mut site, Service { is_always_announced: true, ..service("s0", &[address]) });
     let other = Arc::make_mut(site.speakers.get_mut(&node_name(1)).unwrap());
     other.forwards = IpFamily::ALL.into();
-    other.kube_proxy = Some(true);
+    other.faults = NodeFaults::with_kube_proxy(Some(true));
     let view = LocalView {
         owners: [(address, node_name(0))].into(),
         forwards: IpFamily::ALL.into(),
-        kube_proxy: Some(true),
+        faults: NodeFaults::with_kube_proxy(Some(true)),
         ..view(0, 2)
     };
 
@@ -934,7 +935,7 @@ fn with_on_link_routes(address: IpAddr, routes: [Option<&str>; 3]) -> (Snapshot,
             view.on_link_prefixes.insert("eth0".into(), vec![route]);
         }
         view.forwards = IpFamily::ALL.into();
-        view.kube_proxy = Some(true);
+        view.faults = NodeFaults::with_kube_proxy(Some(true));
         let report = decide(&site, view, &Memory::default(), NOW).report;
         site.speakers.insert(view.node.clone(), Arc::new((&report).into()));
     }

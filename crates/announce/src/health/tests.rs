@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use ironlb_model::{Candidacy, DrainCause, WallTime};
+use ironlb_model::{Candidacy, DrainCause, NodeFaults, WallTime};
 
 use super::*;
 use crate::Snapshot;
@@ -129,8 +129,9 @@ fn an_owner_without_the_api_server_is_not_replaced_by_a_worse_node() {
         ("drained", |site, _| edit_node(site, 1, |node| node.drain = Some(DrainCause::Annotation))),
         ("no network", |site, _| edit_node(site, 1, |node| node.network_unavailable = true)),
         ("no kube-proxy", |site, view| {
-            std::sync::Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).kube_proxy = Some(true);
-            view.kube_proxy = Some(false);
+            std::sync::Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).faults =
+                NodeFaults::with_kube_proxy(Some(true));
+            view.faults = NodeFaults::with_kube_proxy(Some(false));
         }),
     ];
 

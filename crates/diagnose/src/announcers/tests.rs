@@ -75,10 +75,10 @@ fn condition_is_false_while_the_owner_lacks_the_proxy_rules_of_the_family() {
     let mut site = holding(&["10.0.0.1"]);
     add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &[]);
 
-    report(&mut site, "n1").missing_proxy_rules = [IpFamily::V6].into();
+    report(&mut site, "n1").faults.extend([NodeFault::MissingProxyRules(IpFamily::V6)]);
     assert_eq!(announced(&site).unwrap().reason, "Layer2");
 
-    report(&mut site, "n1").missing_proxy_rules = [IpFamily::V4].into();
+    report(&mut site, "n1").faults.extend([NodeFault::MissingProxyRules(IpFamily::V4)]);
     let message = "node n1 answers on eth0, but kube-proxy's nftables table is missing there; restart kube-proxy";
     assert_eq!(announced(&site), text(ConditionStatus::False, "KubeProxyRulesMissing", message));
 }
@@ -91,10 +91,10 @@ fn condition_is_false_only_while_all_advertising_nodes_lack_the_proxy_rules() {
         report(&mut site, node).bgp.advertised = [ip("10.0.0.1")].into();
     }
 
-    report(&mut site, "n1").missing_proxy_rules = [IpFamily::V4].into();
+    report(&mut site, "n1").faults.extend([NodeFault::MissingProxyRules(IpFamily::V4)]);
     assert_eq!(announced(&site).unwrap().status, ConditionStatus::True);
 
-    report(&mut site, "n2").missing_proxy_rules = [IpFamily::V4].into();
+    report(&mut site, "n2").faults.extend([NodeFault::MissingProxyRules(IpFamily::V4)]);
     assert_eq!(announced(&site).unwrap().reason, "KubeProxyRulesMissing");
 }
 

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::label::EXCLUDE_FROM_LOAD_BALANCERS;
 use ironlb_model::{
-    DrainCause, ExcludeLabel, IpFamily, Node, NodeName, ObjectRef, Part, Reason, ReportedInterface, Severity, Snapshot,
-    SpeakerReport, is_same_lan,
+    DrainCause, ExcludeLabel, IpFamily, Node, NodeFault, NodeName, ObjectRef, Part, Reason, ReportedInterface,
+    Severity, Snapshot, SpeakerReport, is_same_lan,
 };
 
 use crate::failed_nodes::is_heard;
@@ -20,8 +20,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     }
 
     let current = snapshot.speakers.values().filter(|report| report.ready);
-    // Some clusters have no kube-proxy at all.
-    let has_kube_proxy = current.clone().any(|report| report.kube_proxy == Some(true));
+    let has_kube_proxy = current.clone().any(|report| report.faults.has_healthy_kube_proxy());
     for report in current {
         let Some(details) = ironlb.speakers.get(&report.node) else { continue };
         let node = object(&report.node);
@@ -32,7 +31,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         if !has_problem(details, Reason::MissingHellos) {
             check_lan_members(snapshot, report, found);
         }
-        if has_kube_proxy && report.kube_proxy == Some(false) {
+        if report.faults.in_cluster(has_kube_proxy).any(|fault| fault == NodeFault::KubeProxyDown) {
             found.add(Reason::KubeProxyDown, &node, "");
         }
         if report.ipvs {

@@ -187,6 +187,18 @@ pub enum ExcludeLabel {
 }
 
 impl ExcludeLabel {
+    /// True if the node announces nothing, even if no other node can announce a vip.
+    #[must_use]
+    pub fn bars(self, node: &Node) -> bool {
+        node.excluded && self == Self::Strict
+    }
+
+    /// True if the node announces a vip only if no other node can.
+    #[must_use]
+    pub fn makes_last_resort(self, node: &Node) -> bool {
+        node.excluded && self == Self::LastResort
+    }
+
     /// The setting in the arguments of the speakers' container.
     #[must_use]
     pub fn from_arguments(arguments: &[String]) -> Self {

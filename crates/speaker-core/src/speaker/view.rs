@@ -14,15 +14,17 @@ use crate::LocalFacts;
 
 impl Speaker {
     pub(super) fn view(&self, snapshot: &Snapshot) -> LocalView {
-        let LocalFacts { can_reach, gateways, established, looping, proxy_answers, kube_proxy, .. } =
+        let LocalFacts { can_reach, gateways, established, looping, proxy_answers, mut faults, .. } =
             self.facts.clone();
         let wrong_answers = self.lans.values().flat_map(Lan::wrong_answers);
 
         // An upgrade must neither remove this node from the rings of others, nor attract traffic that it drops.
         let own_report = snapshot.speakers.get(&self.config.node);
         let last_report = if self.facts.rules_pending { own_report } else { None };
-        let reported_as_disabled = own_report.map(|report| report.ip_forwarding_disabled.clone());
         let forwards = last_report.map_or(&self.facts.forwards, |report| &report.forwards);
+        if let Some(report) = own_report.filter(|_| !self.facts.is_node_checked) {
+            faults.extend(report.faults.inherited());
+        }
 
         let candidates = self.candidates(snapshot);
 
@@ -52,14 +54,7 @@ impl Speaker {
             looping,
             proxy_answers,
             answered_by_others: self.answered_by_others(),
-            kube_proxy,
-            missing_proxy_rules: self.facts.missing_proxy_rules.clone(),
-            ip_forwarding_disabled: self
-                .facts
-                .ip_forwarding_disabled
-                .clone()
-                .or(reported_as_disabled)
-                .unwrap_or_default(),
+            faults,
             exclude_label: self.exclude_label,
         }
     }

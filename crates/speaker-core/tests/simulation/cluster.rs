@@ -15,7 +15,7 @@ use std::time::Duration;
 use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MissingProxyTables, Objects};
 use ironlb_membership::{Config, Hello, Keys, Notice, ObservationKind, Timing};
 use ironlb_model::{
-    EndpointsMap, HelloKey, HostFrame, Interfaces, IpFamily, MacAddr, NodeName, ReducedEndpoints, Reducer,
+    EndpointsMap, HelloKey, HostFrame, Interfaces, IpFamily, MacAddr, NodeFaults, NodeName, ReducedEndpoints, Reducer,
     SpeakerReport, SplitMix64, Timestamp,
 };
 use ironlb_nftables_rules::ConnectionDraining;
@@ -784,7 +784,7 @@ impl Cluster {
                 forwards: IpFamily::ALL.into(),
                 // The program reads these while its first rules are pending.
                 blocked_paths: self.node(node).report.iter().flat_map(|last| last.blocked_paths.clone()).collect(),
-                kube_proxy: Some(!self.node(node).fails_health_check),
+                faults: NodeFaults::with_kube_proxy(Some(!self.node(node).fails_health_check)),
                 ..LocalFacts::default()
             },
             proxy_tables: MissingProxyTables::default(),

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MAX_OWNED, Objects};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
-use ironlb_model::{FrameKind, HelloKey, HostFrame, InterfaceName, MacAddr, Reducer, Timestamp, TrafficPolicy};
+use ironlb_model::{
+    FrameKind, HelloKey, HostFrame, InterfaceName, MacAddr, NodeFaults, Reducer, Timestamp, TrafficPolicy,
+};
 use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output};
 
 use crate::cluster::{REFRESH_PERIOD, key, with_first_key};
@@ -290,7 +292,10 @@ fn speakers_with_rare_hellos_answer_all_the_time() {
 fn a_vip_is_defended_once_in_ten_seconds() {
     let site = site(1, 1);
     let mut lan = Lan::new(1, Timing::default(), &site);
-    lan.speakers[0].handle_input(lan.now, Input::Facts(LocalFacts { kube_proxy: Some(true), ..LocalFacts::default() }));
+    lan.speakers[0].handle_input(
+        lan.now,
+        Input::Facts(LocalFacts { faults: NodeFaults::with_kube_proxy(Some(true)), ..LocalFacts::default() }),
+    );
     lan.run(Duration::from_secs(3), |_| {});
     assert_eq!(lan.answering(vip(0)), [0].into());
     for _ in 0..250 {

@@ -1,5 +1,7 @@
 //! Which vips a booting node advertises. The simulation of crate `speaker-core` has the times.
 
+use ironlb_model::NodeFaults;
+
 use super::*;
 use crate::Boot;
 
@@ -8,7 +10,7 @@ fn booting() -> Memory {
 }
 
 fn current_view() -> LocalView {
-    LocalView { current_since: Some(at(0)), kube_proxy: Some(true), ..view(0, 2) }
+    LocalView { current_since: Some(at(0)), faults: NodeFaults::with_kube_proxy(Some(true)), ..view(0, 2) }
 }
 
 fn other(site: &mut Snapshot) -> &mut ironlb_model::SpeakerSummary {
@@ -37,7 +39,11 @@ fn booting_node_waits_only_if_a_working_node_advertises_to_its_routers() {
         },
         Row { what: "it is booting, too", change: |site, _| other(site).bgp.booting = true, waits: false },
         Row { what: "its report has expired", change: |site, _| other(site).ready = false, waits: false },
-        Row { what: "its kube-proxy is down", change: |site, _| other(site).kube_proxy = Some(false), waits: false },
+        Row {
+            what: "its kube-proxy is down",
+            change: |site, _| other(site).faults = NodeFaults::with_kube_proxy(Some(false)),
+            waits: false,
+        },
         Row { what: "it has no session", change: |site, _| establish(site, 1, &[]), waits: false },
         Row {
             what: "it has no endpoint of a Local Service",
@@ -106,9 +112,9 @@ fn no_path_leads_to_a_booting_node_without_a_session() {
 fn booting_node_waits_for_its_health_check_only_if_a_current_report_shows_one() {
     for is_current in [true, false] {
         let (mut site, mut memory) = (bgp_site(2, 1), booting());
-        other(&mut site).kube_proxy = Some(true);
+        other(&mut site).faults = NodeFaults::with_kube_proxy(Some(true));
         other(&mut site).ready = is_current;
-        let view = LocalView { kube_proxy: Some(false), ..current_view() };
+        let view = LocalView { faults: NodeFaults::with_kube_proxy(Some(false)), ..current_view() };
         decide_for(&site, &view, &mut memory, at(100));
 
         let after_the_delay = decide_for(&site, &view, &mut memory, at(110));

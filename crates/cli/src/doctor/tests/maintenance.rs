@@ -1,6 +1,6 @@
 //! The advice about moving Layer 2 addresses. Node n2 owns the address of Service `web`.
 
-use ironlb_model::{Endpoint, Endpoints, ExcludeLabel, IpFamily};
+use ironlb_model::{Endpoint, Endpoints, ExcludeLabel, IpFamily, NodeFault};
 
 use super::*;
 
@@ -41,7 +41,9 @@ fn assert_advice(facts: &ClusterFacts, wanted: &[&str]) {
 }
 
 fn lose_proxy_rules(facts: &mut ClusterFacts, node: &str) {
-    Arc::make_mut(facts.snapshot.speakers.get_mut(&node.into()).unwrap()).missing_proxy_rules = [IpFamily::V4].into();
+    Arc::make_mut(facts.snapshot.speakers.get_mut(&node.into()).unwrap())
+        .faults
+        .extend([NodeFault::MissingProxyRules(IpFamily::V4)]);
 }
 
 #[test]
@@ -113,8 +115,9 @@ fn owner_with_a_broken_data_path_hands_over_to_a_drained_node() {
 }
 
 fn disable_ip_forwarding(facts: &mut ClusterFacts, node: &str) {
-    Arc::make_mut(facts.snapshot.speakers.get_mut(&node.into()).unwrap()).ip_forwarding_disabled =
-        [IpFamily::V4].into();
+    Arc::make_mut(facts.snapshot.speakers.get_mut(&node.into()).unwrap())
+        .faults
+        .extend([NodeFault::IpForwardingDisabled(IpFamily::V4)]);
 }
 
 #[test]

@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{DrainCause, HelloKey, OptIn, Port, Service, ServiceId, TrafficPolicy, Transport, WallTime};
+use ironlb_model::{
+    DrainCause, HelloKey, NodeFault, NodeFaults, OptIn, Port, Service, ServiceId, TrafficPolicy, Transport, WallTime,
+};
 use ironlb_speaker_core::Input;
 
 use super::{Bug, Cluster, Event, Lan, Message, Node, Pid, in_ipv6};
@@ -267,7 +269,9 @@ impl Cluster {
             Fault::Health(node, passes) => {
                 self.node_mut(node).fails_health_check = !passes;
                 self.each_of(node, |cluster, pid| {
-                    cluster.processes[pid].facts.kube_proxy = Some(passes);
+                    let faults = &mut cluster.processes[pid].facts.faults;
+                    let before = std::mem::replace(faults, NodeFaults::with_kube_proxy(Some(passes)));
+                    faults.extend(before.iter().filter(|fault| *fault != NodeFault::KubeProxyDown));
                     cluster.tell(pid, 0, Message::Facts);
                 });
             }

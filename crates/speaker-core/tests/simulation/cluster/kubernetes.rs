@@ -1,11 +1,12 @@
 //! The API server with its watches, and the controllers that notice silent nodes and speakers.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{FullSnapshot, IpForwarding, ProxyStatus, served_families};
-use ironlb_model::{Endpoint, Endpoints, IpFamily, PodAddress, Port, SliceTargets, Transport};
+use ironlb_model::{Endpoint, Endpoints, IpFamily, NodeFault, NodeFaults, PodAddress, Port, SliceTargets, Transport};
 
 use super::{Bug, CLUSTER, Cluster, Event, Message, Pid};
 use crate::network::GATEWAY;
@@ -177,10 +178,16 @@ impl Cluster {
             IpForwarding::check(&decision.step.announcements, &decision.report.shared, &decision.interfaces, |_| {
                 Some(u8::from(!lacks_ip_forwarding))
             });
-        let has_changed = disabled != decision.report.shared.ip_forwarding_disabled;
-        if has_changed || process.facts.missing_proxy_rules != tables.confirmed {
-            process.facts.missing_proxy_rules.clone_from(&tables.confirmed);
-            process.facts.ip_forwarding_disabled = Some(disabled);
+        let families_with = |faults: &NodeFaults, fault: fn(IpFamily) -> NodeFault| -> BTreeSet<IpFamily> {
+            IpFamily::ALL.into_iter().filter(|family| faults.contains(fault(*family))).collect()
+        };
+        if disabled != families_with(&decision.report.shared.faults, NodeFault::IpForwardingDisabled)
+            || tables.confirmed != families_with(&process.facts.faults, NodeFault::MissingProxyRules)
+        {
+            let mut faults = NodeFaults::with_kube_proxy(process.facts.faults.kube_proxy_answers());
+            faults.extend(tables.confirmed.iter().copied().map(NodeFault::MissingProxyRules));
+            faults.extend(disabled.into_iter().map(NodeFault::IpForwardingDisabled));
+            (process.facts.faults, process.facts.is_node_checked) = (faults, true);
             self.tell(pid, 0, Message::Facts);
         }
     }
