@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    Carrier, Eip, EipName, InterfaceName, IpFamily, LinkQuality, Node, NodeFault, NodeFaults, NodeIndex, NodeKey,
+    Carrier, Eip, EipName, InterfaceName, IpFamily, LinkQuality, Nic, Node, NodeFault, NodeFaults, NodeIndex, NodeKey,
     NodeName, NodeRank, NodeSet, Preference, Role, SpeakerSummary, Timestamp,
 };
 
 use crate::data_path::{DataPaths, Scope};
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::NodeHealth;
-use crate::interface::{Nic, own_nics, reported_nics};
+use crate::interface::{own_nics, reported_nics};
 use crate::{LocalView, Memory, Snapshot, WithholdCause};
 
 /// The families of some sessions, by the name of the BgpPeer.
@@ -90,10 +90,32 @@ pub(crate) struct Cordon {
 /// The nodes by the quality of their links to one LAN.
 #[derive(Debug)]
 pub(crate) struct Links {
-    pub(crate) good: NodeSet,
-    pub(crate) not_lossy: NodeSet,
+    good: NodeSet,
+    not_lossy: NodeSet,
     /// See [`LocalView::crowded_out`].
-    pub(crate) crowded_out: BTreeSet<IpAddr>,
+    crowded_out: BTreeSet<IpAddr>,
+}
+
+/// An owner gives way only if it is lossy, and only to a good link. So nothing moves if all nodes lose frames, although
+/// they find that at different times.
+impl Links {
+    /// The nodes that are not lossy, and the owner.
+    pub(crate) fn with_usable_link(&self, owner: Option<usize>) -> NodeSet {
+        let mut nodes = self.not_lossy.clone();
+        if let Some(owner) = owner {
+            nodes.insert(owner);
+        }
+        nodes
+    }
+
+    /// The nodes with a good link, and the owner unless it is lossy for this vip.
+    pub(crate) fn with_good_link(&self, vip: IpAddr, owner: Option<usize>) -> NodeSet {
+        let mut nodes = self.good.clone();
+        if let Some(owner) = owner.filter(|owner| self.not_lossy.contains(*owner) && !self.crowded_out.contains(&vip)) {
+            nodes.insert(owner);
+        }
+        nodes
+    }
 }
 
 /// The nodes that can own vips: their speakers are alive, they have a Node object, and `--exclude-label=strict` does

@@ -2,6 +2,7 @@
 
 pub(crate) mod eligibility;
 pub(crate) mod fault;
+pub(crate) mod interface;
 pub(crate) mod node_set;
 pub(crate) mod owner;
 pub(crate) mod rendezvous;

@@ -63,6 +63,7 @@ pub use eip::{
 };
 pub use election::eligibility::{Choices, ExcludeLabel, Holders, NodeRank, Preference, Served};
 pub use election::fault::{NodeFault, NodeFaults, Role};
+pub use election::interface::{Nic, NicChoice};
 pub use election::node_set::{NodeIndex, NodeSet};
 pub use election::owner::{Candidacy, Carrier, Health, LinkQuality, LostHellos};
 pub use election::rendezvous::{NodeKey, VipKey, compare_preference};

@@ -1,5 +1,7 @@
 use std::slice::from_ref;
 
+use ironlb_model::{InterfaceChoice, Node};
+
 use super::*;
 use crate::site::{eip, interface, ip, node};
 
@@ -34,12 +36,12 @@ fn taken(choice: InterfaceChoice, list: &[&str], all: &[Interface], route: Optio
     let target = if let InterfaceChoice::CanReach(target) = eip.interface { Some(target) } else { None };
     view.can_reach.extend(target.zip(route.map(InterfaceName::from)));
     let node = Node { addresses: vec![ip("198.51.100.9"), ip("2001:db8::9")], ..node(1) };
-    let choice = Choice::of(&eip);
+    let choice = NicChoice::of(&eip);
     let nics = own_nics(&view.interfaces);
-    let allowed = choice.allows(&nics, &view.can_reach);
+    let allowed = choice.allows(&nics, &node, &view.can_reach);
     match choice.interface_for(&allowed, &node, ip(vip)) {
         Some(nic) => nic.name.to_string(),
-        None => crate::site::variant(&choice.reason(&view)).to_owned(),
+        None => crate::site::variant(&why_no_interface(&choice, &view)).to_owned(),
     }
 }
 
@@ -144,7 +146,11 @@ fn another_nodes_route_is_known_only_to_its_own_subnets() {
     ];
     let nics = interfaces.each_ref().map(Nic::from);
     let names = |target: &str| -> Vec<&str> {
-        Choice::CanReach(ip(target)).allows(&nics, &[].into()).iter().map(|nic| nic.name.as_str()).collect()
+        NicChoice::CanReach(ip(target))
+            .allows(&nics, &node(1), &[].into())
+            .iter()
+            .map(|nic| nic.name.as_str())
+            .collect()
     };
     assert_eq!(names("198.51.100.1"), ["eth1"]);
     assert_eq!(names("203.0.113.9"), ["eth2"], "its own address");

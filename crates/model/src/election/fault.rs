@@ -2,7 +2,7 @@
 //!
 //! Reports carry these faults to other speakers and to the diagnosis. The other states of a node have their own sources:
 //! [`Health`](crate::Health) and [`LinkQuality`](crate::LinkQuality) come from hellos, and [`NodeRank`](crate::NodeRank)
-//! from the Node. `Rule` in `crates/announce/src/eligibility.rs` has the order of all of them.
+//! from the Node. `Rule` in `crates/announce/src/eligibility/rules.rs` has the order of all of them.
 
 use std::collections::BTreeSet;
 
