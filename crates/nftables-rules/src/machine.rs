@@ -10,7 +10,7 @@ use ironlb_model::{InterfaceName, IpFamily, MacAddr, ProbeTag, Reducer, ServiceM
 use crate::io::{Accepted, Facts, Frame, Input, Output, RuleDecision, RuleSettings, Sockets, Status};
 use crate::missing::Obstacles;
 use crate::node_macs::NodeMacs;
-use crate::pod_failover::DueProbes;
+use crate::pod_failover::{DueProbes, StartedProbes};
 use crate::{
     ChosenPods, ConnectionDraining, DeadNodes, NodeProbes, ObservedPods, PathChecks, Placement, PodRules, ProxyMode,
     RuleInputs, RulePlan,
@@ -276,7 +276,7 @@ impl RulesMachine {
 
     fn probe_ring(&mut self, now: Timestamp) {
         self.ring_probes_at = now + NodeProbes::INTERVAL;
-        let has_node_died = self.ring_probes.next_round(&self.ring_nodes);
+        let has_node_died = self.ring_probes.start_round(&self.ring_nodes);
         for (interface, address) in self.ring_probes.due() {
             self.probe_node(interface, address, now);
         }
@@ -287,21 +287,21 @@ impl RulesMachine {
     }
 
     fn probe_dead_nodes(&mut self, now: Timestamp) {
-        let before = self.dead_nodes.outages();
-        if let Some(DueProbes { interface, node, mac, witnesses }) = self.dead_nodes.next_probes(now) {
+        let StartedProbes { probes, have_outages_changed } = self.dead_nodes.start_due_probes(now);
+        if let Some(DueProbes { interface, node, mac, other_hosts }) = probes {
             self.node_macs.add(interface.clone(), node, mac, now);
             self.probe_node(interface.clone(), node, now);
-            for address in witnesses {
+            for address in other_hosts {
                 self.outputs.push_back(Output::Probe { interface: interface.clone(), address, to: MacAddr::BROADCAST });
             }
         }
-        if self.dead_nodes.outages() != before {
+        if have_outages_changed {
             self.load(now);
         }
     }
 
     fn probe_node(&mut self, interface: InterfaceName, address: IpAddr, now: Timestamp) {
-        let to = self.node_macs.next_destination(interface.clone(), address, now);
+        let to = self.node_macs.start_probe(interface.clone(), address, now);
         self.outputs.push_back(Output::Probe { interface, address, to });
     }
 
@@ -310,7 +310,7 @@ impl RulesMachine {
         for sender in senders {
             self.dead_nodes.hear_reply(sender, now);
         }
-        self.outputs.extend(self.dead_nodes.next_ping(now).map(Output::Ping));
+        self.outputs.extend(self.dead_nodes.start_due_ping(now).map(Output::Ping));
         if self.dead_nodes.outages() != before {
             self.load(now);
         }
@@ -320,7 +320,7 @@ impl RulesMachine {
         for tag in tags {
             self.path_checks.hear(tag);
         }
-        self.outputs.extend(self.path_checks.next_round(now).into_iter().map(Output::PathProbe));
+        self.outputs.extend(self.path_checks.start_round(now).into_iter().map(Output::PathProbe));
         if self.path_checks.blocked() != self.status.blocked_paths {
             self.load(now);
         }

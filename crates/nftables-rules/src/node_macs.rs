@@ -57,7 +57,7 @@ impl NodeMacs {
     }
 
     /// Counts a probe for this address, and returns the destination of its frame.
-    pub(crate) fn next_destination(&mut self, interface: InterfaceName, address: IpAddr, now: Timestamp) -> MacAddr {
+    pub(crate) fn start_probe(&mut self, interface: InterfaceName, address: IpAddr, now: Timestamp) -> MacAddr {
         self.targets.retain(|_, target| now < target.probed_at + KEPT_FOR);
         let target = self.targets.entry((interface, address)).or_default();
         let unicasts = if target.is_confirmed { UNICASTS_AFTER_ANSWER } else { UNICASTS_AFTER_BROADCAST };

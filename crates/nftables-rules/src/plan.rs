@@ -22,7 +22,7 @@ use crate::{ConnectionDraining, MAX_ELEMENTS, ProxyMode, RuleInputs};
 pub struct RulePlan {
     /// A family without vips and awaited addresses has no rules.
     pub rules: BTreeMap<IpFamily, Rules>,
-    /// The addresses of other nodes for [`NodeProbes::next_round`](crate::NodeProbes::next_round).
+    /// The addresses of other nodes for [`NodeProbes::start_round`](crate::NodeProbes::start_round).
     pub probed: BTreeSet<(InterfaceName, IpAddr)>,
     /// The first vip for which nothing is forwarded, because too many nodes serve it.
     pub too_many_nodes: Option<IpAddr>,

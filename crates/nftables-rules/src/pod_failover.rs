@@ -13,6 +13,7 @@ mod trust;
 
 pub use self::chosen_pods::ChosenPods;
 pub use self::dead_nodes::DeadNodes;
+pub(crate) use self::dead_nodes::StartedProbes;
 pub use self::observed_pods::ObservedPods;
 pub use self::ports::PodRules;
 pub(crate) use self::probes::DueProbes;

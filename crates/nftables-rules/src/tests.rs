@@ -273,12 +273,12 @@ fn a_dead_node_is_skipped_until_it_answers() {
     let whole_ring = Some(RingHop { next: 1, nodes: 3, resets: true });
 
     for round in 1..=4 {
-        let has_died = node.probes.next_round(&node.plan().probed);
+        let has_died = node.probes.start_round(&node.plan().probed);
         assert!(!has_died, "round {round}");
         assert_eq!(node.hop(), whole_ring, "round {round}");
     }
 
-    let has_died = node.probes.next_round(&node.plan().probed);
+    let has_died = node.probes.start_round(&node.plan().probed);
     assert!(has_died, "node 1 has missed four probes");
     assert_eq!(node.hop(), Some(RingHop { next: 2, nodes: 2, resets: true }));
     assert_eq!(node.plan().probed.len(), 2, "the dead node and the next one get probes");
@@ -294,7 +294,7 @@ fn the_connections_of_a_dead_owner_are_reset() {
     let mut node = Node0::layer2(3);
     assert_eq!(node.rules().hops, Some(Vec::new()));
     node.report(1).recently_owned.insert(vip(0));
-    assert!((0..9).any(|_| node.probes.next_round(&node.plan().probed)));
+    assert!((0..9).any(|_| node.probes.start_round(&node.plan().probed)));
     let (_, hop) = node.rules().hops.unwrap()[0];
     assert_eq!(hop.next, None);
     assert_eq!(hop.last, None);
@@ -381,7 +381,7 @@ fn each_eip_with_a_tcp_port_is_probed_on_several_ports_and_namespaces_take_turns
     let mut checks = PathChecks::default();
     checks.update(&node.inputs(&node.decide()), &[(node_name(1), Timestamp::ZERO)].into());
 
-    let probes = (0..4).flat_map(|_| checks.next_round(Timestamp::ZERO));
+    let probes = (0..4).flat_map(|_| checks.start_round(Timestamp::ZERO));
     let targets: BTreeSet<_> = probes.map(|probe| (probe.target.ip(), probe.target.port())).collect();
     assert_eq!(targets, [(vip(0), 22), (vip(0), 80), (vip(1), 1), (vip(1), 2), (ip("172.30.0.1"), 53)].into());
 }
@@ -424,7 +424,7 @@ fn only_paths_that_can_be_in_a_ring_are_probed() {
 
         checks.update(&node.inputs(&node.decide()), &[(node_name(0), Timestamp::ZERO)].into());
 
-        let found: BTreeSet<_> = checks.next_round(Timestamp::ZERO).iter().map(|probe| probe.to).collect();
+        let found: BTreeSet<_> = checks.start_round(Timestamp::ZERO).iter().map(|probe| probe.to).collect();
         assert_eq!(found, probed.iter().copied().map(node_address).collect(), "{name}");
     }
 }
@@ -442,7 +442,7 @@ fn at_most_1000_paths_are_probed() {
 
     checks.update(&node.inputs(&node.decide()), &[(node_name(0), Timestamp::ZERO)].into());
 
-    assert_eq!(checks.next_round(Timestamp::ZERO).len(), 1000);
+    assert_eq!(checks.start_round(Timestamp::ZERO).len(), 1000);
 }
 
 #[test]

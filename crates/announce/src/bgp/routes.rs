@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use ironlb_model::{
-    Advertisement, Eip, GRACEFUL_SHUTDOWN, IpFamily, Neighbor, NextHop, Node, NodeName, Policy, Prefix,
+    Advertisement, Asn, Eip, GRACEFUL_SHUTDOWN, IpFamily, Neighbor, NextHop, Node, NodeName, Policy, Prefix,
     RouteAttributes, RouteKey, Routes, ShortVec, is_subnet,
 };
 
@@ -26,14 +26,16 @@ const BANDWIDTH_OF_AN_ENDPOINT: u64 = 125_000;
 /// Chosen: more than the AS paths to two racks differ.
 const DRAINED_PREPEND: u8 = 3;
 
-/// How much routers should prefer other routes.
+/// The attributes that make routers prefer the routes of other nodes. Such a route also has GRACEFUL_SHUTDOWN.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Lowering {
+struct LowPreference {
     local_pref: u32,
     prepend: u8,
 }
 
-impl Lowering {
+impl LowPreference {
+    /// `None` for a route with the usual preference.
+    ///
     /// A drained node still serves, so it comes before a node that cannot reach the endpoints.
     fn of(route: &VipRoute, next_hop: NextHop) -> Option<Self> {
         if route.is_pod_replaced && next_hop != NextHop::Own {
@@ -50,9 +52,9 @@ impl Lowering {
         }
     }
 
-    /// How many AS numbers the lowering adds to the path in this session.
-    fn prepend_for(self, session: &SessionSpec) -> usize {
-        if session.is_internal() { 0 } else { usize::from(self.prepend) }
+    /// The AS numbers that are added to the path in this session.
+    fn as_path(self, session: &SessionSpec) -> Vec<Asn> {
+        if session.is_internal() { Vec::new() } else { vec![session.local_asn; self.prepend.into()] }
     }
 }
 
@@ -68,8 +70,8 @@ impl Destination<'_> {
     /// Of the vips in an aggregate, the one with the lowest rank determines the paths. So the rollout of one Service
     /// does not lower the route of all, and the pods of a `Local` Service do not limit the next hops of the others.
     fn rank(&self) -> impl Ord + use<> {
-        let lowering = Lowering::of(self.vip, NextHop::Own);
-        (lowering.map(|lowering| (Reverse(lowering.local_pref), lowering.prepend)), self.vip.is_local)
+        let low = LowPreference::of(self.vip, NextHop::Own);
+        (low.map(|low| (Reverse(low.local_pref), low.prepend)), self.vip.is_local)
     }
 
     /// A weight counts the pods of one vip on this node, so it fits neither an aggregate nor a path to another node.
@@ -98,8 +100,8 @@ pub(super) fn destinations<'a>(address: IpAddr, vip: &'a VipRoute, peer: &str) -
     found
 }
 
-/// What the attributes of a route follow from: the Eip, its advertisements, the lowering, the weight and the next hop.
-type AttributeKey = (*const Eip, ShortVec<usize>, Option<Lowering>, Option<u32>, NextHop);
+/// What the attributes of a route follow from: the Eip, its advertisements, the preference, the weight and the next hop.
+type AttributeKey = (*const Eip, ShortVec<usize>, Option<LowPreference>, Option<u32>, NextHop);
 
 /// Makes the routes of one session.
 pub(super) struct Export<'a> {
@@ -144,31 +146,41 @@ impl<'a> Export<'a> {
     ) -> Option<Arc<RouteAttributes>> {
         let attributes = self.get_or_build_shared(destination, next_hop);
         let Some(policy) = self.policy else { return Some(attributes) };
-        let Some(lowering) = Lowering::of(destination.vip, next_hop) else {
-            return self.apply_policy(policy, key, &attributes).map(Arc::new);
-        };
+        match LowPreference::of(destination.vip, next_hop) {
+            None => self.apply_policy(policy, key, &attributes).map(Arc::new),
+            Some(low) => self.apply_policy_and_stay_low(policy, key, &attributes, low).map(Arc::new),
+        }
+    }
 
-        // A policy that accepts only our own AS number would reject the longer path of a lowered route.
-        let mut shown = RouteAttributes::clone(&attributes);
-        let prepended = shown.as_path.split_off(shown.as_path.len().saturating_sub(lowering.prepend_for(self.session)));
-        let mut changed = self.apply_policy(policy, key, &shown)?;
+    /// [`Export::apply_policy`] for a route whose `attributes` include `low`. The policy cannot raise the preference,
+    /// because routers would keep sending new connections to this node.
+    fn apply_policy_and_stay_low(
+        &self,
+        policy: &Policy,
+        key: RouteKey,
+        attributes: &RouteAttributes,
+        low: LowPreference,
+    ) -> Option<RouteAttributes> {
+        // The policy sees the usual AS path, because one that accepts only our own AS number would reject a longer path.
+        let prepended = low.as_path(self.session);
+        let usual_path = attributes.as_path.strip_suffix(prepended.as_slice()).unwrap_or_default().to_vec();
+        let mut changed =
+            self.apply_policy(policy, key, &RouteAttributes { as_path: usual_path, ..attributes.clone() })?;
 
-        // The policy cannot undo the lowering, because routers would keep sending new connections to this node.
-        changed.as_path.splice(..0, prepended);
+        changed.as_path = [prepended, changed.as_path].concat();
         changed.communities.insert(GRACEFUL_SHUTDOWN);
         changed.local_pref = changed.local_pref.min(attributes.local_pref);
-        Some(Arc::new(changed))
+        Some(changed)
     }
 
     /// The attributes before the policy.
     fn get_or_build_shared(&mut self, destination: &Destination<'_>, next_hop: NextHop) -> Arc<RouteAttributes> {
         let Destination { vip, advertisements, .. } = destination;
-        let lowering = Lowering::of(vip, next_hop);
+        let low = LowPreference::of(vip, next_hop);
         let weight = destination.weight(next_hop);
-        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), advertisements.clone(), lowering, weight, next_hop));
+        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), advertisements.clone(), low, weight, next_hop));
         Arc::clone(
-            shared
-                .or_insert_with(|| Arc::new(attributes(merge(destination), self.session, lowering, weight, next_hop))),
+            shared.or_insert_with(|| Arc::new(attributes(merge(destination), self.session, low, weight, next_hop))),
         )
     }
 
@@ -309,7 +321,7 @@ fn merge(destination: &Destination<'_>) -> Advertisement {
 fn attributes(
     merged: Advertisement,
     session: &SessionSpec,
-    lowering: Option<Lowering>,
+    low: Option<LowPreference>,
     weight: Option<u32>,
     next_hop: NextHop,
 ) -> RouteAttributes {
@@ -325,22 +337,23 @@ fn attributes(
         peers: _,
     } = merged;
 
-    if lowering.is_some() {
+    if low.is_some() {
         communities.insert(GRACEFUL_SHUTDOWN);
     }
     let prepend_of_eip = if session.is_internal() { 0 } else { usize::from(prepend.unwrap_or(0)) };
-    let prepend_of_lowering = lowering.map_or(0, |lowering| lowering.prepend_for(session));
-    let local_pref = match (lowering, local_pref) {
+    let mut as_path = vec![session.local_asn; prepend_of_eip];
+    as_path.extend(low.iter().flat_map(|low| low.as_path(session)));
+    let local_pref = match (low, local_pref) {
         // The Eip's value can be below that of a drained node.
-        (Some(lowering), Some(configured)) => Some(lowering.local_pref.min(configured)),
-        (Some(lowering), None) => Some(lowering.local_pref),
+        (Some(low), Some(configured)) => Some(low.local_pref.min(configured)),
+        (Some(low), None) => Some(low.local_pref),
         (None, configured) => configured,
     };
 
     RouteAttributes {
         local_pref,
         med,
-        as_path: vec![session.local_asn; prepend_of_eip.saturating_add(prepend_of_lowering)],
+        as_path,
         communities,
         large_communities,
         link_bandwidth: weight.map(|endpoints| u64::from(endpoints) * BANDWIDTH_OF_AN_ENDPOINT),

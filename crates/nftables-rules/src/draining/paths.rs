@@ -110,7 +110,7 @@ impl Check {
 
 /// The running checks of one node, and their results.
 ///
-/// Call [`PathChecks::update`] after each decision, and [`PathChecks::next_round`] at the time that
+/// Call [`PathChecks::update`] after each decision, and [`PathChecks::start_round`] at the time that
 /// [`PathChecks::poll_timeout`] returns.
 #[derive(Debug, Clone, Default)]
 pub struct PathChecks {
@@ -190,7 +190,7 @@ impl PathChecks {
     }
 
     /// Judges the running checks, and returns the probes to send. A check without a result changes nothing.
-    pub fn next_round(&mut self, now: Timestamp) -> Vec<PathProbe> {
+    pub fn start_round(&mut self, now: Timestamp) -> Vec<PathProbe> {
         self.next_round_at = now + INTERVAL;
         let mut probes = Vec::new();
         for check in self.running.values_mut() {

@@ -28,7 +28,7 @@ impl NodeProbes {
     pub const INTERVAL: Duration = Duration::from_millis(500);
 
     /// Begins a round for these addresses, and forgets all others. Returns true if the rules must change.
-    pub fn next_round(&mut self, probed: &BTreeSet<(InterfaceName, IpAddr)>) -> bool {
+    pub fn start_round(&mut self, probed: &BTreeSet<(InterfaceName, IpAddr)>) -> bool {
         self.0.retain(|key, _| probed.contains(key));
         for key in probed {
             let rounds = self.0.entry(key.clone()).or_default();
@@ -81,7 +81,7 @@ mod tests {
         for Row { minute, answers, expected } in rows {
             let mut sent = 0;
             for _ in 0..120 {
-                probes.next_round(&[("eth0".into(), address)].into());
+                probes.start_round(&[("eth0".into(), address)].into());
                 for (interface, address) in probes.due() {
                     sent += 1;
                     if answers {

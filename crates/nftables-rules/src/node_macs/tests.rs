@@ -5,7 +5,7 @@ const MAC: MacAddr = MacAddr([2; 6]);
 const BROADCAST: MacAddr = MacAddr::BROADCAST;
 
 fn probe(macs: &mut NodeMacs) -> MacAddr {
-    macs.next_destination("eth0".into(), NODE, Timestamp::ZERO)
+    macs.start_probe("eth0".into(), NODE, Timestamp::ZERO)
 }
 
 fn hear(macs: &mut NodeMacs, kind: FrameKind) -> bool {

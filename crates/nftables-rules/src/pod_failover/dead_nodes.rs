@@ -30,6 +30,14 @@ pub struct DeadNodes {
     has_new_death: bool,
 }
 
+/// The result of [`DeadNodes::start_due_probes`].
+pub(crate) struct StartedProbes {
+    /// What the caller must send. `None` if no probe was due.
+    pub(crate) probes: Option<DueProbes>,
+    /// True if the rules must be loaded again.
+    pub(crate) have_outages_changed: bool,
+}
+
 impl DeadNodes {
     /// Takes a decision. Call it before each [`PodRules::new`](crate::PodRules::new).
     pub fn update(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap, now: Timestamp) {
@@ -106,7 +114,7 @@ impl DeadNodes {
         self.probed.probe_at()
     }
 
-    /// When to pass the replies to [`DeadNodes::hear_reply`], and then to call [`DeadNodes::next_ping`]. `None` while
+    /// When to pass the replies to [`DeadNodes::hear_reply`], and then to call [`DeadNodes::start_due_ping`]. `None` while
     /// no node gets pings.
     #[must_use]
     pub fn ping_at(&self) -> Option<Timestamp> {
@@ -120,18 +128,18 @@ impl DeadNodes {
         of_pods.chain([self.probed.update_at(), self.pinged.update_at(), self.trusted_until]).flatten().min()
     }
 
-    /// The probes for the node that has waited longest. [`DeadNodes::outages`] may change.
-    pub(crate) fn next_probes(&mut self, now: Timestamp) -> Option<DueProbes> {
-        let dead = self.count_dead();
-        let probes = self.probed.next_probes(now);
+    /// Starts the probes of the node that has waited longest. If its last probe has no answer, it may now count as dead.
+    pub(crate) fn start_due_probes(&mut self, now: Timestamp) -> StartedProbes {
+        let (dead, outages) = (self.count_dead(), self.outages());
+        let probes = self.probed.start_due_probes(now);
         self.has_new_death |= self.count_dead() > dead;
-        probes
+        StartedProbes { probes, have_outages_changed: self.outages() != outages }
     }
 
-    /// The address of the node that has waited longest for a ping. [`DeadNodes::outages`] may change.
-    pub fn next_ping(&mut self, now: Timestamp) -> Option<IpAddr> {
+    /// Starts the ping of the node that has waited longest, and returns its address. [`DeadNodes::outages`] may change.
+    pub fn start_due_ping(&mut self, now: Timestamp) -> Option<IpAddr> {
         let dead = self.count_dead();
-        let address = self.pinged.next_ping(now);
+        let address = self.pinged.start_due_ping(now);
         self.has_new_death |= self.count_dead() > dead;
         address
     }

@@ -232,7 +232,7 @@ impl PingedNodes {
         self.nodes.values().filter_map(|one| one.due_at(self.pause)).min()
     }
 
-    pub(super) fn next_ping(&mut self, now: Timestamp) -> Option<IpAddr> {
+    pub(super) fn start_due_ping(&mut self, now: Timestamp) -> Option<IpAddr> {
         let due = self.nodes.values_mut().filter(|one| one.due_at(self.pause).is_some_and(|at| at <= now));
         let pinged = due.min_by_key(|one| (!one.awaits_reply(), one.ping_at))?;
         self.pause.for_all = now + MIN_PING_INTERVAL;

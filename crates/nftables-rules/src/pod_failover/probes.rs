@@ -43,7 +43,7 @@ pub(super) struct Target {
     /// Frames from these MAC addresses show only that another node has taken the InternalIP, as kube-vip does.
     macs_of_others: BTreeSet<MacAddr>,
     /// Other hosts, whose answers show that this node is not cut off.
-    witnesses: Vec<IpAddr>,
+    other_hosts: Vec<IpAddr>,
     /// The time from the loss to the first probe, and the time between two probes that are not urgent.
     delay: Duration,
     period: Duration,
@@ -56,23 +56,13 @@ pub(crate) struct DueProbes {
     pub(crate) node: IpAddr,
     /// See [`Target::mac`].
     pub(crate) mac: Option<MacAddr>,
-    /// See [`Target::witnesses`]. Empty while this node hears other hosts anyway.
-    pub(crate) witnesses: Vec<IpAddr>,
+    /// See [`Target::other_hosts`]. Empty while this node hears other hosts anyway.
+    pub(crate) other_hosts: Vec<IpAddr>,
 }
 
 impl Silence {
-    /// Counts the last probe as unanswered.
-    fn count_probe(&mut self, host_heard_at: Option<Timestamp>) {
-        let Some(probed_at) = self.probed_at else { return };
-        if host_heard_at.is_none_or(|at| at < probed_at) {
-            self.unheard += 1;
-            if self.unheard >= MISSED {
-                // The fault may be at this node.
-                *self = Self::default();
-            }
-            return;
-        }
-
+    /// Records that the node has not answered the probe at `probed_at`, although this node heard another host after it.
+    fn add_miss(&mut self, probed_at: Timestamp) {
         self.unheard = 0;
         self.missed = self.missed.saturating_add(1);
         let since = *self.since.get_or_insert(probed_at);
@@ -114,17 +104,32 @@ impl Probed {
         self.target.period.saturating_mul(if self.suspect.has_ready_pods() { 1 } else { RARER })
     }
 
-    fn probe(&mut self, now: Timestamp) -> DueProbes {
-        let silence = &mut self.suspect.silence;
-        let is_silent = silence.probed_at.is_some();
-        silence.count_probe(self.host_heard_at);
-        silence.probed_at = Some(now);
-        self.probe_at = Some(now + if silence.is_undecided() { ANSWER_WITHIN } else { self.period() });
+    /// Judges the last probe if it has no answer, and schedules the next one. Returns the probes to send now.
+    fn start_probe(&mut self, now: Timestamp) -> DueProbes {
+        let unanswered_at = self.suspect.silence.probed_at;
+        if let Some(probed_at) = unanswered_at {
+            self.judge_unanswered_probe(probed_at);
+        }
+        self.suspect.silence.probed_at = Some(now);
+        self.probe_at = Some(now + if self.suspect.silence.is_undecided() { ANSWER_WITHIN } else { self.period() });
 
-        let Target { interface, address, mac, witnesses, .. } = &self.target;
+        let Target { interface, address, mac, other_hosts, .. } = &self.target;
         let is_quiet = self.host_heard_at.is_none_or(|at| now.since(at) >= QUIET_PERIOD);
-        let witnesses = if is_silent && is_quiet { witnesses.clone() } else { Vec::new() };
-        DueProbes { interface: interface.clone(), node: *address, mac: *mac, witnesses }
+        let other_hosts = if unanswered_at.is_some() && is_quiet { other_hosts.clone() } else { Vec::new() };
+        DueProbes { interface: interface.clone(), node: *address, mac: *mac, other_hosts }
+    }
+
+    /// A missing answer counts against the node only if this node has heard some host since the probe. After [`MISSED`]
+    /// probes without any frame, this node is probably the one that is cut off, so the other one counts as alive again.
+    fn judge_unanswered_probe(&mut self, probed_at: Timestamp) {
+        let silence = &mut self.suspect.silence;
+        if self.host_heard_at.is_some_and(|at| at >= probed_at) {
+            silence.add_miss(probed_at);
+        } else if silence.unheard + 1 < MISSED {
+            silence.unheard += 1;
+        } else {
+            *silence = Silence::default();
+        }
     }
 
     /// Returns true if the node was dead.
@@ -209,11 +214,11 @@ impl ProbedNodes {
         Some(self.nodes.values().filter_map(|one| one.probe_at).min()?.max(self.paused_until))
     }
 
-    pub(super) fn next_probes(&mut self, now: Timestamp) -> Option<DueProbes> {
+    pub(super) fn start_due_probes(&mut self, now: Timestamp) -> Option<DueProbes> {
         let due = self.nodes.values_mut().filter(|one| one.probe_at.is_some_and(|at| at <= now));
         let probed = due.min_by_key(|one| one.probe_at)?;
         self.paused_until = now + BETWEEN_PROBES;
-        Some(probed.probe(now))
+        Some(probed.start_probe(now))
     }
 
     /// Returns true if a dead node has returned.
@@ -268,7 +273,7 @@ fn target(
         address,
         mac,
         macs_of_others: macs_of_others(inputs, &node.name, address, mac),
-        witnesses: gateway.into_iter().chain(next_node).collect(),
+        other_hosts: gateway.into_iter().chain(next_node).collect(),
         delay: turns(earlier.count()),
         period: turns(others.len() + 1).max(ANSWER_WITHIN),
     })
