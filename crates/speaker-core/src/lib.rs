@@ -22,11 +22,15 @@ mod cluster_link;
 mod conflicts;
 mod hand_over;
 mod io;
+mod known_objects;
+mod own_interfaces;
 mod planned_moves;
+mod schedule;
 mod speaker;
 mod write_throttle;
 
 pub use hand_over::HandOver;
 pub use io::{Decision, Event, Input, LocalFacts, MissingHellos, Output, Report, Staleness};
-pub use speaker::{Speaker, pause_after};
+pub use schedule::pause_after;
+pub use speaker::Speaker;
 pub use write_throttle::WriteThrottle;

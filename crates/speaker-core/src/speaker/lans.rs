@@ -10,7 +10,7 @@ use ironlb_model::{
     Candidacy, Departure, HostFrame, Interface, InterfaceName, MacAddr, NodeName, Prefix, ReportedConflict, Taken,
 };
 
-use super::{Lifecycle, Speaker};
+use super::Speaker;
 use crate::{Event, HandOver, Output};
 
 /// The shortest time between two defenses of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227
@@ -53,11 +53,11 @@ impl Speaker {
     /// False for a node that was removed from the cluster. It still has the key, but must not keep its vips. Old
     /// objects do not show new nodes.
     fn may_be_node(&self, node: &NodeName) -> bool {
-        self.stale_since().is_some() || self.snapshot.as_ref().is_none_or(|snapshot| snapshot.nodes.contains_key(node))
+        self.stale_since().is_some() || self.objects.snapshot().is_none_or(|snapshot| snapshot.nodes.contains_key(node))
     }
 
     fn node_with(&self, mac: MacAddr) -> Option<&NodeName> {
-        self.snapshot.as_ref()?.node_with_mac(mac)
+        self.objects.snapshot()?.node_with_mac(mac)
     }
 
     pub(super) fn hear_host(&mut self, interface: &InterfaceName, frame: HostFrame) {
@@ -104,7 +104,8 @@ impl Speaker {
 
     /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a
     /// wrong MAC address.
-    pub(super) fn correct_wrong_answers(&mut self, snapshot: &Snapshot) {
+    pub(super) fn correct_wrong_answers(&mut self) {
+        let Some(snapshot) = self.objects.snapshot() else { return };
         let reports = snapshot.speakers.values().filter(|report| report.ready);
         let wrong: BTreeSet<IpAddr> =
             reports.flat_map(|report| report.failed_probes.union(&report.answered_by_other_node)).copied().collect();
@@ -117,7 +118,7 @@ impl Speaker {
     }
 
     fn add_lan(&mut self, interface: &InterfaceName) {
-        if !self.lans.contains_key(interface) && !matches!(self.lifecycle, Lifecycle::Leaving { .. }) {
+        if !self.lans.contains_key(interface) && !self.lifecycle.is_leaving() {
             let mut lan = Lan::new(self.config.clone(), self.now);
             let link = self.link(interface);
             self.outputs.push_back(Output::Gateways(interface.clone(), link.gateways.clone()));
@@ -137,7 +138,7 @@ impl Speaker {
     }
 
     fn link(&self, interface: &InterfaceName) -> Link {
-        let Some(interface) = self.interfaces.by_name.get(interface) else { return Link::default() };
+        let Some(interface) = self.interfaces.get(interface) else { return Link::default() };
         Link {
             is_up: interface.up,
             index: interface.index,
@@ -155,11 +156,11 @@ impl Speaker {
     /// A VLAN seldom has the default gateway, so the router of an Eip may be the only other host that answers.
     fn gateways_on(&self, interface: &Interface) -> BTreeSet<IpAddr> {
         let mut gateways = self.facts.gateways.clone();
-        gateways.extend(self.snapshot.iter().flat_map(|snapshot| snapshot.layer2_gateways()));
+        gateways.extend(self.objects.snapshot().into_iter().flat_map(|snapshot| snapshot.layer2_gateways()));
         gateways.retain(|gateway| interface.prefixes.iter().any(|prefix| prefix.contains(gateway)));
 
         // An interface that an Eip names needs no address in the subnet of the gateway.
-        for eip in self.snapshot.iter().flat_map(|snapshot| snapshot.eips.values()) {
+        for eip in self.objects.snapshot().into_iter().flat_map(|snapshot| snapshot.eips.values()) {
             if eip.named_interfaces().iter().any(|name| interface.is_called(name)) {
                 gateways.extend(&eip.gateways);
             }
@@ -170,7 +171,7 @@ impl Speaker {
     /// True if a LAN with vips or the link of a BGP session is up.
     pub(super) fn has_clients(&self) -> bool {
         let is_session = |own: &Prefix| self.facts.established.values().any(|up| up.local_address == own.addr());
-        let mut up = self.interfaces.by_name.values().filter(|interface| interface.up);
+        let mut up = self.interfaces.with_last_addresses().by_name.values().filter(|interface| interface.up);
         up.any(|interface| self.lans.contains_key(&interface.name) || interface.prefixes.iter().any(is_session))
     }
 
@@ -218,7 +219,7 @@ impl Speaker {
     /// other nodes of their rings would probe it twice a second.
     fn draining_lans(&self, decided: &Announcements) -> BTreeSet<InterfaceName> {
         let has_subnet = |name: &InterfaceName, vip: &IpAddr| {
-            self.interfaces.by_name.get(name).is_some_and(|own| own.prefixes.iter().any(|prefix| prefix.contains(vip)))
+            self.interfaces.get(name).is_some_and(|own| own.prefixes.iter().any(|prefix| prefix.contains(vip)))
         };
         // A vip outside all subnets may have been on any LAN.
         let may_have = |name, vip| has_subnet(name, vip) || !self.lans.keys().any(|other| has_subnet(other, vip));
@@ -289,7 +290,7 @@ impl Speaker {
     fn record_notice(&mut self, notice: &Notice) {
         match notice {
             // A failover does not wait for the pause between decisions.
-            Notice::Gone { .. } => self.paused_until = self.now,
+            Notice::Gone { .. } => self.schedule.end_pause(self.now),
             Notice::Gained { vip, cause, .. } => {
                 self.taken.insert(*vip, Taken { since: self.wall_time(self.now), cause: Some(cause.to_string()) });
                 if let ClaimCause::HandedOver(owner) | ClaimCause::Withdrawn(owner) = cause {

@@ -8,6 +8,7 @@ use ironlb_model::{Node, Timestamp};
 
 use super::Speaker;
 use crate::planned_moves::PlannedMoves;
+use crate::schedule::Schedule;
 use crate::{Event, HandOver, LocalFacts, Output};
 
 /// The longest wait for the end of the BGP sessions. They need at most 3 s, and BFD 1 s more.
@@ -67,17 +68,24 @@ pub(super) enum Lifecycle {
     /// be rolled back. It does not end by itself, because the kubelet would start it again.
     Standby(Option<Timestamp>),
     /// The pod is being deleted. Other nodes take the vips.
-    Leaving {
-        is_drained: bool,
-        bgp: Closing,
-    },
+    Leaving(Leaving),
     Ended,
+}
+
+/// What a speaker still has to finish before it exits, beside the hand-over on each LAN.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Leaving {
+    is_drained: bool,
+    bgp: Closing,
+    rings: RingExit,
 }
 
 /// The end of the BGP sessions of a speaker that leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Closing {
+enum Closing {
+    /// The sessions stay open until then, so that routers learn of withdrawn routes.
     At(Timestamp),
+    /// The sessions are being closed. The speaker waits for that until then.
     Until(Timestamp),
     Done,
 }
@@ -85,23 +93,50 @@ pub(super) enum Closing {
 /// A speaker that exits reports that it no longer forwards, and keeps its tables until other nodes skip it. Without the
 /// tables, kube-proxy would reset the connections of other nodes that pass through this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RingExit {
+enum RingExit {
+    /// The node stays in the rings, because it still takes traffic or is in none.
+    Stays,
+    /// The tables stay until then.
     Until(Timestamp),
     Done,
 }
 
+impl RingExit {
+    /// `is_in_rings` is false once the watch shows the report that removes this node.
+    fn advanced(self, is_in_rings: bool, now: Timestamp) -> Self {
+        match self {
+            Self::Until(until) if until <= now => Self::Done,
+            Self::Until(until) if !is_in_rings => Self::Until(until.min(now + RINGS_CHANGE_WITHIN)),
+            _ => self,
+        }
+    }
+
+    fn deadline(self) -> Option<Timestamp> {
+        if let Self::Until(until) = self { Some(until) } else { None }
+    }
+}
+
 impl Lifecycle {
     pub(super) fn announces(self) -> bool {
-        matches!(self, Self::Announcing { .. } | Self::HandingOver { .. } | Self::Leaving { .. })
+        matches!(self, Self::Announcing { .. } | Self::HandingOver { .. } | Self::Leaving(_))
     }
 
     /// A speaker that hands over would report sessions as down that the next one opens at once.
     pub(super) fn reports(self) -> bool {
-        matches!(self, Self::Announcing { .. } | Self::Leaving { .. })
+        matches!(self, Self::Announcing { .. } | Self::Leaving(_))
     }
 
     pub(super) fn runs_bgp(self) -> bool {
-        matches!(self, Self::Announcing { .. } | Self::Leaving { bgp: Closing::At(_), .. })
+        matches!(self, Self::Announcing { .. } | Self::Leaving(Leaving { bgp: Closing::At(_), .. }))
+    }
+
+    pub(super) fn is_leaving(self) -> bool {
+        matches!(self, Self::Leaving(_))
+    }
+
+    /// True if the report must say that this node no longer forwards packets.
+    pub(super) fn leaves_rings(self) -> bool {
+        matches!(self, Self::Leaving(Leaving { rings: RingExit::Until(_) | RingExit::Done, .. }))
     }
 }
 
@@ -133,8 +168,7 @@ impl Speaker {
             // After a hand-over, the rules of the old speaker stay until this one is ready.
             self.rules_deadline = (!is_handed_over).then(|| self.now + RULES_WITHIN);
             self.adopt_claims(claims, is_handed_over);
-            self.decide_at = Some(self.now);
-            self.paused_until = self.now;
+            self.schedule = Schedule::immediate(self.now);
         }
     }
 
@@ -153,7 +187,7 @@ impl Speaker {
     }
 
     pub(super) fn on_sessions_closed(&mut self) {
-        if let Lifecycle::HandingOver { until, .. } | Lifecycle::Leaving { bgp: Closing::Until(until), .. } =
+        if let Lifecycle::HandingOver { until, .. } | Lifecycle::Leaving(Leaving { bgp: Closing::Until(until), .. }) =
             &mut self.lifecycle
         {
             *until = self.now;
@@ -167,56 +201,53 @@ impl Speaker {
             }
             Lifecycle::HandingOver { is_terminated, .. } => *is_terminated = true,
             Lifecycle::Announcing { .. } => self.begin_leaving(),
-            Lifecycle::Leaving { .. } | Lifecycle::Ended => {}
+            Lifecycle::Leaving(_) | Lifecycle::Ended => {}
         }
     }
 
     fn begin_leaving(&mut self) {
-        // The steps below need the routes of the drained node.
-        let was_waiting = self.planned_moves.end_wait();
-        if was_waiting {
-            self.decide();
+        self.apply_waiting_move();
+
+        let leaving = self.plan_leaving();
+        self.lifecycle = Lifecycle::Leaving(leaving);
+        if leaving.rings != RingExit::Stays {
+            // For the report that removes this node from the rings.
             self.schedule_decision();
         }
-
-        // The speaker of a node that still takes traffic exits at once, because clients may wait for its successor.
-        if self.own_node().is_some_and(Node::is_out_of_rotation) && self.is_in_rings() {
-            self.ring_exit = Some(RingExit::Until(self.now + REPORTED_WITHIN));
-            self.schedule_decision();
-        }
-
-        // A drained node first withdraws the routes that other nodes take over. A restart changes no route.
-        let is_drained = self.own_node().is_some_and(|node| node.drain.is_some());
-        let close_at = match self.sessions.and_then(|sessions| sessions.withdrawn_at) {
-            Some(withdrawn_at) if is_drained => withdrawn_at.min(self.now + SHUTDOWN_WAIT) + WAIT_AFTER_WITHDRAWAL,
-            _ => self.now,
-        };
-
-        self.lifecycle = Lifecycle::Leaving { is_drained, bgp: Closing::At(close_at) };
         for lan in self.lans.values_mut() {
             lan.leave(self.now);
         }
     }
 
-    /// True if other nodes may forward packets through this one, by its Speaker object.
-    fn is_in_rings(&self) -> bool {
-        let Some(snapshot) = &self.snapshot else { return false };
-        let forwards = snapshot.speakers.get(&self.config.node).is_some_and(|report| !report.forwards.is_empty());
-        // A packet passes through this node only on its way between two other nodes.
-        forwards && snapshot.speakers.len() > 2
-    }
-
-    fn advance_ring_exit(&mut self) {
-        let Some(RingExit::Until(until)) = self.ring_exit else { return };
-        if until <= self.now {
-            self.ring_exit = Some(RingExit::Done);
-        } else if !self.is_in_rings() {
-            self.ring_exit = Some(RingExit::Until(until.min(self.now + RINGS_CHANGE_WITHIN)));
+    /// Acts at once on a cordon or drain that still waits for its check, so that `sessions` shows the withdrawals.
+    fn apply_waiting_move(&mut self) {
+        let was_waiting = self.planned_moves.end_wait();
+        if was_waiting {
+            self.decide();
+            self.schedule_decision();
         }
     }
 
-    fn keeps_tables_until(&self) -> Option<Timestamp> {
-        if let Some(RingExit::Until(until)) = self.ring_exit { Some(until) } else { None }
+    /// The speaker of a node that still takes traffic waits for nothing, because clients may wait for its successor.
+    fn plan_leaving(&self) -> Leaving {
+        let is_drained = self.own_node().is_some_and(|node| node.drain.is_some());
+        // A drained node first withdraws the routes that other nodes take over. A restart changes no route.
+        let close_at = match self.sessions.and_then(|sessions| sessions.withdrawn_at) {
+            Some(withdrawn_at) if is_drained => withdrawn_at.min(self.now + SHUTDOWN_WAIT) + WAIT_AFTER_WITHDRAWAL,
+            _ => self.now,
+        };
+
+        let leaves_rings = self.own_node().is_some_and(Node::is_out_of_rotation) && self.is_in_rings();
+        let rings = if leaves_rings { RingExit::Until(self.now + REPORTED_WITHIN) } else { RingExit::Stays };
+        Leaving { is_drained, bgp: Closing::At(close_at), rings }
+    }
+
+    /// True if other nodes may forward packets through this one, by its Speaker object.
+    fn is_in_rings(&self) -> bool {
+        let Some(snapshot) = self.objects.snapshot() else { return false };
+        let forwards = snapshot.speakers.get(&self.config.node).is_some_and(|report| !report.forwards.is_empty());
+        // A packet passes through this node only on its way between two other nodes.
+        forwards && snapshot.speakers.len() > 2
     }
 
     /// When [`Speaker::advance_lifecycle`] has something to do.
@@ -224,13 +255,13 @@ impl Speaker {
         match self.lifecycle {
             Lifecycle::Starting | Lifecycle::WaitingForPolicy | Lifecycle::Ended => None,
             // Each LAN ends by itself.
-            Lifecycle::Leaving { bgp: Closing::Done, .. } => self.keeps_tables_until(),
+            Lifecycle::Leaving(Leaving { bgp: Closing::Done, rings, .. }) => rings.deadline(),
             Lifecycle::Asking(deadline) | Lifecycle::Standby(deadline) => deadline,
             Lifecycle::Announcing { since } => {
                 (!self.is_ready && self.sessions.is_some()).then(|| since + SESSIONS_WITHIN)
             }
             Lifecycle::HandingOver { until, .. } => Some(until),
-            Lifecycle::Leaving { bgp: Closing::At(at) | Closing::Until(at), .. } => Some(at),
+            Lifecycle::Leaving(Leaving { bgp: Closing::At(at) | Closing::Until(at), .. }) => Some(at),
         }
     }
 
@@ -251,13 +282,13 @@ impl Speaker {
                 self.lifecycle = Lifecycle::Standby(None);
                 self.outputs.push_back(Output::TakeLock { asks: false });
             }
-            Lifecycle::Leaving { is_drained, bgp } => self.continue_leaving(is_drained, bgp),
+            Lifecycle::Leaving(leaving) => self.continue_leaving(leaving),
             _ => {}
         }
     }
 
     fn ask_for_lock_when_able(&mut self) {
-        let Some(snapshot) = &self.snapshot else { return };
+        let Some(snapshot) = self.objects.snapshot() else { return };
         match BgpPlan::missing_policy(snapshot).filter(|_| self.report_shows_routes) {
             Some(config_map) if self.lifecycle == Lifecycle::Starting => {
                 self.lifecycle = Lifecycle::WaitingForPolicy;
@@ -300,7 +331,7 @@ impl Speaker {
         }
     }
 
-    fn continue_leaving(&mut self, is_drained: bool, bgp: Closing) {
+    fn continue_leaving(&mut self, Leaving { is_drained, bgp, rings }: Leaving) {
         let bgp = match bgp {
             Closing::At(at) if at <= self.now => {
                 // Routers keep a route that no other node has, as at any restart.
@@ -311,10 +342,10 @@ impl Speaker {
             Closing::Until(until) if until <= self.now => Closing::Done,
             waiting => waiting,
         };
-        self.lifecycle = Lifecycle::Leaving { is_drained, bgp };
+        let rings = rings.advanced(self.is_in_rings(), self.now);
+        self.lifecycle = Lifecycle::Leaving(Leaving { is_drained, bgp, rings });
 
-        self.advance_ring_exit();
-        if bgp == Closing::Done && self.lans.is_empty() && self.keeps_tables_until().is_none() {
+        if bgp == Closing::Done && self.lans.is_empty() && rings.deadline().is_none() {
             // For the last report.
             self.decide();
             self.exit();

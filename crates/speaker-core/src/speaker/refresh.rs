@@ -71,10 +71,10 @@ impl Speaker {
     /// Refreshes the vip whose turn has come. This needs no deadline, because an owner wakes up for each hello.
     pub(super) fn refresh_next_vip(&mut self) {
         let Some((vip, interface)) = self.refreshes.take_due(&self.memory.answering, self.now) else { return };
-        let Some(snapshot) = &self.snapshot else { return };
+        let Some(snapshot) = self.objects.snapshot() else { return };
 
         // Old objects can show a deleted Service, whose address has another user by now.
-        let is_current = self.current_since.is_some();
+        let is_current = self.objects.current_since().is_some();
         if is_current && self.hears_all_speakers(interface, snapshot) && !self.is_disputed(vip, snapshot) {
             self.outputs.push_back(Output::Refresh { interface: interface.clone(), vip, round: self.refreshes.round });
         }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use ironlb_announce::{Announcements, MAX_OWNED, Snapshot, drain};
 use ironlb_model::{Carrier, InterfaceName, LanReport, NodeName, SpeakerReport, WallTime};
 
+use super::Speaker;
 use super::presence::Presence;
-use super::{Lifecycle, Speaker};
 use crate::{MissingHellos, Report};
 
 impl MissingHellos {
@@ -81,7 +81,7 @@ impl Speaker {
                 .collect(),
             cluster_link: self.lost_cluster_link(),
             drain: drain(snapshot, &self.config.node, decided),
-            staleness: self.staleness,
+            staleness: self.objects.staleness(),
             shared,
         }
     }
@@ -107,7 +107,7 @@ impl Speaker {
     fn answered_with_carrier(&self) -> Vec<(&IpAddr, &InterfaceName)> {
         let mut answered = Vec::new();
         for (vip, name) in &self.memory.answering {
-            if self.interfaces.by_name.get(name).is_some_and(|interface| interface.up) {
+            if self.interfaces.get(name).is_some_and(|interface| interface.up) {
                 answered.push((vip, name));
             }
         }
@@ -119,11 +119,11 @@ impl Speaker {
         let mut hears = BTreeMap::new();
         // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on
         // another LAN.
-        if matches!(self.lifecycle, Lifecycle::Leaving { .. })
+        if self.lifecycle.is_leaving()
             && let Some(last) = snapshot.speakers.get(&self.config.node)
         {
             for name in &last.lans {
-                if self.down_since.contains_key(name) {
+                if self.interfaces.is_down(name) {
                     hears.insert(name.clone(), BTreeSet::new());
                 }
             }
@@ -132,7 +132,7 @@ impl Speaker {
         for (name, lan) in &self.lans {
             // A LAN outlives its deleted interface while it has claims. Other nodes must not wait for hellos from
             // there.
-            if self.interfaces.by_name.contains_key(name) {
+            if self.interfaces.get(name).is_some() {
                 hears.insert(name.clone(), lan.members().reachable().cloned().collect());
             }
         }
@@ -160,7 +160,7 @@ impl Speaker {
 
     /// True if the report of another living speaker says that it sends hellos in a subnet of this interface.
     fn has_sender_on(&self, interface: &InterfaceName) -> bool {
-        let Some(snapshot) = &self.snapshot else { return false };
+        let Some(snapshot) = self.objects.snapshot() else { return false };
         let mut others = self.speakers_on(interface, snapshot);
         others.any(|(other, presence)| presence == Presence::Sending && snapshot.is_electable(&other.node))
     }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_announce::{LocalView, Snapshot};
 use ironlb_membership::{Expected, Lan};
-use ironlb_model::{Health, InterfaceName, Interfaces, LinkQuality, NodeName, Prefix};
+use ironlb_model::{Health, InterfaceName, LinkQuality, NodeName, Prefix};
 use ironlb_nftables_rules::{Incarnations, LostNodes};
 
 use super::Speaker;
@@ -31,11 +31,11 @@ impl Speaker {
         // Each field is named, so that a new one does not compile until it has a value here.
         LocalView {
             node: self.config.node.clone(),
-            forwards: if self.ring_exit.is_some() { BTreeSet::new() } else { forwards.clone() },
+            forwards: if self.lifecycle.leaves_rings() { BTreeSet::new() } else { forwards.clone() },
             blocked_paths: last_report.map_or(&self.facts.blocked_paths, |report| &report.blocked_paths).clone(),
             is_returning: self.planned_moves.is_returning(),
             receives_forwarded: self.facts.receives_forwarded,
-            interfaces: self.debounced_interfaces(),
+            interfaces: self.interfaces.debounced(self.config.timing.silence_timeout(), self.now),
             on_link_prefixes: self.facts.on_link_prefixes.clone(),
             can_reach,
             gateways,
@@ -44,7 +44,7 @@ impl Speaker {
             bad_links: self.bad_links(&candidates),
             crowded_out: self.lans.values().flat_map(Lan::crowded_out).collect(),
             candidates,
-            current_since: self.current_since,
+            current_since: self.objects.current_since(),
             lans: self.lans.iter().map(|(name, lan)| (name.clone(), lan.addresses().collect())).collect(),
             owners: self.owners(),
             used: self.lans.values().flat_map(Lan::used).collect(),
@@ -57,19 +57,6 @@ impl Speaker {
             faults,
             exclude_label: self.exclude_label,
         }
-    }
-
-    /// An interface that has only just lost its carrier is still up, so that a short loss changes no owner.
-    fn debounced_interfaces(&self) -> Interfaces {
-        let mut interfaces = self.interfaces.as_ref().clone();
-        for (name, since) in &self.down_since {
-            if self.now.since(*since) < self.config.timing.silence_timeout()
-                && let Some(interface) = interfaces.by_name.get_mut(name)
-            {
-                interface.up = true;
-            }
-        }
-        interfaces
     }
 
     fn owners(&self) -> BTreeMap<IpAddr, NodeName> {
@@ -188,24 +175,5 @@ impl Speaker {
             });
         }
         expected
-    }
-
-    /// Uses the newest key, and each earlier key that a Speaker object shows: that node may have no API server. Without
-    /// a snapshot, all keys stay.
-    pub(super) fn choose_keys(&mut self) {
-        let before = self.keys.clone();
-        let is_needed = |id: &str| match &self.snapshot {
-            Some(snapshot) => snapshot.speakers.values().any(|report| report.key_id.as_deref() == Some(id)),
-            None => before.newest_id().is_none() || before.has(id),
-        };
-        let has_changed = self.keys.choose(is_needed);
-
-        if has_changed {
-            self.schedule_decision();
-        }
-        if self.keys.newest_id() != before.newest_id() {
-            // The new key may be the first one that this speaker has in common with some others.
-            self.lans.values_mut().for_each(Lan::request_claims);
-        }
     }
 }
