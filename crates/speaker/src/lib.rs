@@ -23,6 +23,7 @@ mod kube_proxy;
 mod losses;
 mod machine_loop;
 mod metrics;
+mod node_checks;
 mod node_lock;
 mod return_path;
 mod rules;

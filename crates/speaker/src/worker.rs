@@ -1,37 +1,33 @@
-//! The slow work of the speaker, outside the thread of the hellos: it makes snapshots, looks up routes, exports the
-//! routes of each BGP session, and builds and writes statuses and files.
+//! The loop for the slow work of the speaker, outside the thread of the hellos. It applies each decision to the BGP
+//! sessions and the nftables rules. `inputs.rs` prepares the next decision, and `reports.rs` writes the results.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod inputs;
+mod reports;
+
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
-use ironlb_announce::{
-    BadReturnPath, FullSnapshot, IpForwarding, KernelPaths, Objects, OnLinkPrefixes, addresses_without_subnet,
-    served_families,
-};
+use ironlb_announce::{FullSnapshot, KernelPaths, OnLinkPrefixes, served_families};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
-use ironlb_k8s::{SpeakerLease, Stores, send_if_changed};
+use ironlb_k8s::{SpeakerLease, Stores};
 use ironlb_layer2::Layer2;
-use ironlb_model::{IpFamily, NodeFault, NodeName, ReducedEndpoints, Reducer, Settings, Timestamp, WallTime};
-use ironlb_speaker_core::{Decision, Input, LocalFacts, pause_after};
+use ironlb_model::{Interfaces, NodeName, ReducedEndpoints, Reducer, Settings, Timestamp, WallTime};
+use ironlb_speaker_core::{Decision, Input};
 use ironlb_telemetry::Pings;
 use tokio::sync::{mpsc, watch};
-use tracing::{debug, info, warn};
+use tracing::info;
 
 use crate::bgp::BgpSessions;
 use crate::kept_snapshot::KeptSnapshot;
-use crate::kernel_answers::{self, KernelAnswers};
-use crate::kernel_routes::{Aggregates, Routes, on_link_prefixes};
+use crate::kernel_routes::{Aggregates, Routes};
 use crate::kube_proxy::KubeProxy;
-use crate::losses::{Instability, Losses};
 use crate::metrics::SpeakerMetrics;
+use crate::node_checks::NodeChecks;
 use crate::return_path;
 use crate::rules::NodeRules;
-use crate::status::{SpeakerFacts, Warnings, summary};
-use crate::writes::{Content, Target, Writes};
+use crate::writes::Writes;
 
 /// The outputs of the machine that are slow.
 #[derive(Debug)]
@@ -76,10 +72,7 @@ struct Worker {
     reducer: Reducer<ReducedEndpoints>,
     /// `None` while this speaker does not announce.
     decision: Option<Arc<Decision>>,
-    losses: Losses,
-    /// `None` before the first check.
-    ip_forwarding_disabled: Option<BTreeSet<IpFamily>>,
-    warnings: Warnings,
+    checks: NodeChecks,
 }
 
 /// Runs until the loop of the machine has ended.
@@ -94,9 +87,7 @@ pub(crate) async fn run(context: Context) {
         snapshot: None,
         reducer: Reducer::default(),
         decision: None,
-        losses: Losses::default(),
-        ip_forwarding_disabled: None,
-        warnings: Warnings::default(),
+        checks: NodeChecks::default(),
     };
 
     let mut kernel_paths = pin!(this.read_kernel_paths());
@@ -124,7 +115,7 @@ pub(crate) async fn run(context: Context) {
                 this.routes.expire();
                 has_changed = true;
             }
-            Some(node) = context.lost.recv() => this.losses.add(node, clock::now()),
+            Some(node) = context.lost.recv() => this.checks.losses.add(node, clock::now()),
             () = context.bgp.changed() => has_changed = true,
             () = context.kube_proxy.changed() => has_changed = true,
             Ok(()) = context.rules.status.changed() => {
@@ -134,9 +125,9 @@ pub(crate) async fn run(context: Context) {
                 this.write();
             }
             kernel = &mut kernel_paths => {
-                let disabled_before = this.ip_forwarding_disabled.clone();
-                this.update_warnings(&kernel);
-                has_changed |= this.ip_forwarding_disabled != disabled_before;
+                let faults_before = this.checks.faults.clone();
+                this.check_node(&kernel);
+                has_changed |= this.checks.faults != faults_before;
                 has_changed |= this.routes.renew(clock::now()).await;
                 has_changed |= this.look_up_on_link_prefixes().await;
                 kernel_paths.set(this.read_kernel_paths());
@@ -149,97 +140,6 @@ pub(crate) async fn run(context: Context) {
 }
 
 impl Worker {
-    /// Gives the machine the snapshot and the facts about this node, and then applies the last decision again. Returns
-    /// the earliest time for the next call.
-    ///
-    /// The order matters: the snapshot says which routes to look up in the kernel, and the facts contain the results.
-    async fn refresh_inputs(&mut self) -> Timestamp {
-        let now = clock::now();
-
-        // Before the snapshot, so that old objects never count as current.
-        let stale_since = self.context.stores.out_of_date_since();
-        let last_contact = self.context.stores.last_contact();
-        let listed = self.context.stores.snapshot_with_summaries(&self.context.settings);
-
-        // The snapshot of the last speaker is used only until the watches have listed their objects.
-        let is_listed = listed.is_some();
-        if is_listed {
-            self.context.kept = None;
-        }
-        let kept = self.context.kept.as_ref().map(|kept| kept.snapshot(&self.context.settings));
-        let snapshot = listed.or(kept).map(Arc::new);
-        let last_contact = self.context.kept.as_ref().map_or(last_contact, |kept| kept.last_contact);
-
-        let last_step = self.decision.as_ref().map(|decision| &*decision.step);
-        let targets = snapshot.as_deref().map(|snapshot| ironlb_announce::can_reach_targets(snapshot, last_step));
-        self.routes.refresh(targets.unwrap_or_default(), now).await;
-        self.aggregates.refresh(now).await;
-        // Without the on-link routes, the first report and rules of a new speaker would leave this node out of connection
-        // draining.
-        if std::mem::replace(&mut self.snapshot, snapshot.clone()).is_none() {
-            self.look_up_on_link_prefixes().await;
-        }
-        let facts = self.local_facts(stale_since, last_contact);
-        let mut pause = Duration::ZERO;
-
-        // A send fails if the loop has ended, and `run` learns that from the jobs.
-        if let Some(snapshot) = snapshot {
-            // The rules get the pods first, so that no decision finds older ones there.
-            send_if_changed(&self.context.rules.pods, snapshot.endpoints.clone());
-            let objects = Objects::new(&snapshot, &self.context.node, &mut self.reducer);
-            pause = pause_after(&objects.reduced);
-            let input = if is_listed { Input::Snapshot(objects) } else { Input::KeptSnapshot(objects) };
-            let _ = self.context.to_machine.send(input).await;
-        }
-        let _ = self.context.to_machine.send(Input::Facts(facts)).await;
-
-        // Most changes cause no decision: the address of a pod, a password, the state of a session, an edited Speaker.
-        if let Some(decision) = self.decision.clone() {
-            self.apply(decision);
-        }
-        now + pause
-    }
-
-    /// True if the result has changed. If the kernel does not answer, the old result stays.
-    async fn look_up_on_link_prefixes(&mut self) -> bool {
-        let Some(snapshot) = &self.snapshot else { return false };
-        let interfaces = Arc::clone(&self.context.layer2.interfaces().borrow());
-        match on_link_prefixes(addresses_without_subnet(&interfaces, snapshot, &self.context.node)).await {
-            Ok(found) => std::mem::replace(&mut self.on_link_prefixes, found) != self.on_link_prefixes,
-            Err(error) => {
-                debug!(%error, "cannot look up the on-link routes; keeping the last result");
-                false
-            }
-        }
-    }
-
-    fn local_facts(&mut self, stale_since: Option<Timestamp>, last_contact: Option<Timestamp>) -> LocalFacts {
-        let context = &mut self.context;
-        let rules = context.rules.status.borrow().decided.clone();
-        let mut faults = context.kube_proxy.faults();
-        faults.extend(self.ip_forwarding_disabled.iter().flatten().copied().map(NodeFault::IpForwardingDisabled));
-        LocalFacts {
-            forwards: rules.forwards,
-            receives_forwarded: rules.is_receiving,
-            blocked_paths: rules.blocked_paths,
-            passed_request: rules.passed_request,
-            rules_pending: rules.is_pending,
-            can_reach: self.routes.can_reach_interfaces().clone(),
-            gateways: self.routes.gateways().clone(),
-            on_link_prefixes: self.on_link_prefixes.clone(),
-            default_next_hops: self.routes.default_next_hops().clone(),
-            established: context.bgp.established(),
-            reconnecting: context.bgp.reconnecting(),
-            looping: self.aggregates.looping().clone(),
-            proxy_answers: context.kube_proxy.answers(),
-            faults,
-            is_node_checked: self.ip_forwarding_disabled.is_some(),
-            stale_since,
-            last_contact,
-            booted: WallTime(clock::boot_time().as_secs().cast_signed()),
-        }
-    }
-
     /// Applies a decision, except for its answers in Layer 2. Each slow step is skipped if its inputs are the same.
     fn apply(&mut self, decision: Arc<Decision>) {
         let Context { node, stores, kept, bgp, kube_proxy, rules, .. } = &mut self.context;
@@ -271,8 +171,7 @@ impl Worker {
         if self.decision.replace(decision).is_none_or(|last| !Arc::ptr_eq(&last.step, &step)) {
             self.choose_aggregates();
         }
-        self.check_kernel_answers();
-        self.check_losses();
+        self.checks.check_decision(self.decision.as_deref(), &self.interfaces());
         self.write();
     }
 
@@ -285,94 +184,29 @@ impl Worker {
         }
     }
 
-    fn update_warnings(&mut self, kernel: &KernelPaths) {
+    /// Runs the periodic checks, and writes the warnings that have changed.
+    fn check_node(&mut self, kernel: &KernelPaths) {
+        let interfaces = self.interfaces();
+        // A change of `arp_ignore` causes no decision, so the periodic check reads it too.
+        let mut has_changed = self.checks.check_decision(self.decision.as_deref(), &interfaces);
         if let Some(decision) = &self.decision {
-            self.context
-                .kube_proxy
-                .expect_tables(served_families(&decision.step.announcements, &decision.report.shared));
+            let Context { kube_proxy, rules, .. } = &self.context;
+            kube_proxy.expect_tables(served_families(&decision.step.announcements, &decision.report.shared));
+            let rules = rules.status.borrow().clone();
+            has_changed |= self.checks.check_kernel(decision, &interfaces, kernel, &rules);
         }
-
-        // A change of `arp_ignore` causes no decision, so this periodic check reads it too.
-        let mut has_changed = self.check_kernel_answers();
-        has_changed |= self.check_losses();
-        has_changed |= self.check_ip_forwarding();
-        has_changed |= self.check_return_path(kernel);
         if has_changed {
             self.write();
         }
     }
 
-    /// True if the warning has changed.
-    fn check_kernel_answers(&mut self) -> bool {
-        let Some(decision) = &self.decision else { return false };
-        let found = kernel_answers::of(&self.context.layer2.interfaces().borrow(), &decision.step.announcements);
-        let has_changed = self.warnings.kernel_answers.set(found);
-        if has_changed && let Some(KernelAnswers { bound_to, on }) = self.warnings.kernel_answers.cause() {
-            warn!(
-                iface = %on, bound_to = %bound_to,
-                "this node's kernel answers ARP requests for Service addresses; set ipvs.strictARP in the kube-proxy \
-                 configuration"
-            );
-        }
-        has_changed
-    }
-
-    /// True if the warning has changed.
-    fn check_ip_forwarding(&mut self) -> bool {
-        let Some(decision) = &self.decision else { return false };
-        let IpForwarding { sysctls, disabled } = IpForwarding::check(
-            &decision.step.announcements,
-            &decision.report.shared,
-            &decision.interfaces,
-            return_path::read_sysctl,
-        );
-        self.ip_forwarding_disabled = Some(disabled);
-        let has_changed = self.warnings.disabled_forwarding.set((!sysctls.is_empty()).then(|| sysctls.join(", ")));
-        if has_changed && let Some(sysctls) = self.warnings.disabled_forwarding.cause() {
-            let families = self.ip_forwarding_disabled.as_ref();
-            let action =
-                if families.is_some_and(BTreeSet::is_empty) { "still announcing" } else { "preferring other nodes" };
-            warn!(sysctls, "IP forwarding is off, so clients reach no pod through this node; {action}");
-        }
-        has_changed
-    }
-
-    /// True if the warning has changed.
-    fn check_losses(&mut self) -> bool {
-        let nodes = self.losses.refresh_unstable(clock::now());
-        let own_links = self.decision.as_ref().map(|decision| decision.report.lossy_links.clone()).unwrap_or_default();
-        let has_changed = self.warnings.unstable.set(Instability::of(own_links, nodes));
-        if has_changed && let Some(Instability::OwnLinks(interfaces)) = self.warnings.unstable.cause() {
-            for interface in interfaces {
-                warn!(iface = %interface, "this node's link loses frames; preferring nodes with a good link");
-            }
-        }
-        has_changed
+    fn interfaces(&self) -> Arc<Interfaces> {
+        Arc::clone(&self.context.layer2.interfaces().borrow())
     }
 
     fn read_kernel_paths(&self) -> impl Future<Output = KernelPaths> + use<> {
         let arrivals = self.decision.as_ref().map(|decision| decision.step.announcements.arrivals.clone());
         return_path::next_check(arrivals.unwrap_or_default())
-    }
-
-    /// True if a warning has changed.
-    fn check_return_path(&mut self, kernel: &KernelPaths) -> bool {
-        let Some(decided) = self.decision.as_ref().map(|decision| &decision.step.announcements) else { return false };
-        let interfaces = Arc::clone(&self.context.layer2.interfaces().borrow());
-        let rules = self.context.rules.status.borrow().clone();
-
-        let has_changed = self.warnings.return_path.set(BadReturnPath::find(&decided.arrivals, &interfaces, kernel));
-        if has_changed && let Some(cause) = self.warnings.return_path.cause() {
-            warn!(detail = %cause, "connections through this node may fail; still announcing");
-        }
-
-        let problems = decided.gateways.problems(&interfaces, kernel, |gateway| rules.problem_with(gateway));
-        let mut messages = BTreeMap::new();
-        for (eip, (gateway, problem)) in problems {
-            messages.insert(eip, format!("gateway {gateway}: {problem}"));
-        }
-        let have_gateways_changed = self.warnings.unusable_gateways.set((!messages.is_empty()).then_some(messages));
-        has_changed || have_gateways_changed
     }
 
     fn close_bgp(&mut self, keeps_routes: bool) {
@@ -386,80 +220,5 @@ impl Worker {
             closing.await;
             let _ = to_machine.send(Input::BgpClosed).await;
         });
-    }
-
-    /// Writes what differs from the last writes.
-    fn write(&mut self) {
-        let Some(decision) = &self.decision else {
-            self.context.metrics.report(None);
-            self.context.writes.set_wanted(Vec::new(), false);
-            return;
-        };
-
-        let facts = self.speaker_facts(decision);
-        self.context.metrics.report(Some((&decision.step.announcements, &facts)));
-
-        let summary = summary(&decision.report.shared, self.warnings.unusable_gateways.cause());
-        let mut wanted = vec![(Target::Summary, Content::Summary(Box::new(summary)))];
-        if !decision.keeps_last_report {
-            wanted.push((Target::Speaker, Content::Speaker(Box::new(facts))));
-        }
-        wanted.extend(self.state_files(decision));
-
-        let corrects_drift = decision.kept.is_some();
-        self.context.writes.set_wanted(wanted, corrects_drift);
-    }
-
-    /// Cordoned nodes advertise no route while the report of this one shows a session. After a hand-over, there is no
-    /// decision, and the next speaker reports.
-    async fn write_last_report(self) {
-        let Some(decision) = &self.decision else { return };
-        let summary = summary(&decision.report.shared, self.warnings.unusable_gateways.cause());
-        let last = [Content::Summary(Box::new(summary)), Content::Speaker(Box::new(self.speaker_facts(decision)))];
-        self.context.writes.finish(last).await;
-    }
-
-    fn speaker_facts(&self, decision: &Decision) -> SpeakerFacts {
-        let Context { incarnation, hello_keys, bgp, rules, .. } = &self.context;
-        let Decision { step, report, .. } = decision;
-        let bgp = bgp.facts(&step.announcements.bgp);
-        let no_key = if report.shared.key_id.is_none() { hello_keys.borrow().clone().err() } else { None };
-        let rules = rules.status.borrow().clone();
-        let unopened_state = self.context.state_error.clone().map(|error| (error, self.started));
-
-        SpeakerFacts {
-            missing_rules: rules.missing,
-            stuck_rules: rules.stuck,
-            lost_proxy_rules: self.context.kube_proxy.lost_rules(),
-            avoided: rules.avoided,
-            uncovered: rules.uncovered,
-            unwritten_summary: self.context.writes.problem_of(&[Target::Summary]),
-            unusable_state: unopened_state.or_else(|| self.context.writes.problem_of(&Target::FILES)),
-            receives_forwarded: rules.decided.is_receiving,
-            forwards_awaited: rules.decided.forwards_awaited,
-            report: report.clone(),
-            warnings: self.warnings.clone(),
-            missing_key: no_key.map(|cause| (cause, self.started)),
-            bgp,
-            incarnation: incarnation.clone(),
-            started: self.started,
-        }
-    }
-
-    /// The files for the next speaker of this node.
-    fn state_files(&self, decision: &Decision) -> Vec<(Target, Content)> {
-        let Some((claims, keys)) = &decision.kept else { return Vec::new() };
-        let mut files =
-            vec![(Target::Claims, Content::Claims(claims.clone())), (Target::Keys, Content::Keys(keys.clone()))];
-
-        // Until the watches have a snapshot, the file is better than anything that this speaker knows.
-        let uses_kept_snapshot = decision.report.staleness.is_some_and(|staleness| staleness.until.is_none());
-        if !uses_kept_snapshot && let Some(snapshot) = &self.snapshot {
-            let stores = &self.context.stores;
-            let snapshot =
-                KeptSnapshot::of(snapshot, decision.last_contact, |name, key| stores.password(name, key).ok());
-            files.push((Target::Snapshot, Content::Snapshot(Arc::new(snapshot))));
-        }
-        files
     }
 }

@@ -1,0 +1,107 @@
+//! What the worker gives to the state machine: the snapshot, and the facts about this node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_announce::{Objects, addresses_without_subnet};
+use ironlb_host::clock;
+use ironlb_k8s::send_if_changed;
+use ironlb_model::{Timestamp, WallTime};
+use ironlb_speaker_core::{Input, LocalFacts, pause_after};
+use tracing::debug;
+
+use super::Worker;
+use crate::kernel_routes::on_link_prefixes;
+
+impl Worker {
+    /// Gives the machine the snapshot and the facts about this node, and then applies the last decision again. Returns
+    /// the earliest time for the next call.
+    ///
+    /// The order matters: the snapshot says which routes to look up in the kernel, and the facts contain the results.
+    pub(super) async fn refresh_inputs(&mut self) -> Timestamp {
+        let now = clock::now();
+
+        // Before the snapshot, so that old objects never count as current.
+        let stale_since = self.context.stores.out_of_date_since();
+        let last_contact = self.context.stores.last_contact();
+        let listed = self.context.stores.snapshot_with_summaries(&self.context.settings);
+
+        // The snapshot of the last speaker is used only until the watches have listed their objects.
+        let is_listed = listed.is_some();
+        if is_listed {
+            self.context.kept = None;
+        }
+        let kept = self.context.kept.as_ref().map(|kept| kept.snapshot(&self.context.settings));
+        let snapshot = listed.or(kept).map(Arc::new);
+        let last_contact = self.context.kept.as_ref().map_or(last_contact, |kept| kept.last_contact);
+
+        let last_step = self.decision.as_ref().map(|decision| &*decision.step);
+        let targets = snapshot.as_deref().map(|snapshot| ironlb_announce::can_reach_targets(snapshot, last_step));
+        self.routes.refresh(targets.unwrap_or_default(), now).await;
+        self.aggregates.refresh(now).await;
+        // Without the on-link routes, the first report and rules of a new speaker would leave this node out of connection
+        // draining.
+        if std::mem::replace(&mut self.snapshot, snapshot.clone()).is_none() {
+            self.look_up_on_link_prefixes().await;
+        }
+        let facts = self.local_facts(stale_since, last_contact);
+        let mut pause = Duration::ZERO;
+
+        // A send fails if the loop has ended, and `run` learns that from the jobs.
+        if let Some(snapshot) = snapshot {
+            // The rules get the pods first, so that no decision finds older ones there.
+            send_if_changed(&self.context.rules.pods, snapshot.endpoints.clone());
+            let objects = Objects::new(&snapshot, &self.context.node, &mut self.reducer);
+            pause = pause_after(&objects.reduced);
+            let input = if is_listed { Input::Snapshot(objects) } else { Input::KeptSnapshot(objects) };
+            let _ = self.context.to_machine.send(input).await;
+        }
+        let _ = self.context.to_machine.send(Input::Facts(facts)).await;
+
+        // Most changes cause no decision: the address of a pod, a password, the state of a session, an edited Speaker.
+        if let Some(decision) = self.decision.clone() {
+            self.apply(decision);
+        }
+        now + pause
+    }
+
+    /// True if the result has changed. If the kernel does not answer, the old result stays.
+    pub(super) async fn look_up_on_link_prefixes(&mut self) -> bool {
+        let Some(snapshot) = &self.snapshot else { return false };
+        let interfaces = self.interfaces();
+        match on_link_prefixes(addresses_without_subnet(&interfaces, snapshot, &self.context.node)).await {
+            Ok(found) => std::mem::replace(&mut self.on_link_prefixes, found) != self.on_link_prefixes,
+            Err(error) => {
+                debug!(%error, "cannot look up the on-link routes; keeping the last result");
+                false
+            }
+        }
+    }
+
+    fn local_facts(&mut self, stale_since: Option<Timestamp>, last_contact: Option<Timestamp>) -> LocalFacts {
+        let context = &mut self.context;
+        let rules = context.rules.status.borrow().decided.clone();
+        let mut faults = context.kube_proxy.faults();
+        faults.extend(self.checks.faults.iter().flatten().copied());
+        LocalFacts {
+            forwards: rules.forwards,
+            receives_forwarded: rules.is_receiving,
+            blocked_paths: rules.blocked_paths,
+            passed_request: rules.passed_request,
+            rules_pending: rules.is_pending,
+            can_reach: self.routes.can_reach_interfaces().clone(),
+            gateways: self.routes.gateways().clone(),
+            on_link_prefixes: self.on_link_prefixes.clone(),
+            default_next_hops: self.routes.default_next_hops().clone(),
+            established: context.bgp.established(),
+            reconnecting: context.bgp.reconnecting(),
+            looping: self.aggregates.looping().clone(),
+            proxy_answers: context.kube_proxy.answers(),
+            faults,
+            is_node_checked: self.checks.faults.is_some(),
+            stale_since,
+            last_contact,
+            booted: WallTime(clock::boot_time().as_secs().cast_signed()),
+        }
+    }
+}
