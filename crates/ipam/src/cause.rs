@@ -1,15 +1,15 @@
 //! Why a Service has no address, or another one than it requests, or an address with a problem.
 
-use std::fmt;
+mod message;
+
 use std::net::IpAddr;
 
-use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
-use ironlb_model::well_known::annotation::{ADDRESSES, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
 use ironlb_model::{
-    Announcement, EipName, FamilyPolicy, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port,
-    Product, Reason, Record, RequestSource, Service, ServiceId, Sharing,
+    Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port, Reason,
+    RequestSource, Service, ServiceId, Sharing,
 };
 
+pub use self::message::how_to_add_ranges;
 use crate::in_use::User;
 
 /// Another Service, in a message to the owner of one. The message names it only if both are in one namespace: a tenant
@@ -25,12 +25,6 @@ impl OtherService {
     #[must_use]
     pub fn new(id: ServiceId, reader: &Service) -> Self {
         Self { is_named: id.namespace == reader.id.namespace, id }
-    }
-}
-
-impl fmt::Display for OtherService {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_named { write!(f, "Service {}", self.id) } else { f.write_str("a Service in another namespace") }
     }
 }
 
@@ -168,9 +162,9 @@ pub enum RefusalCause {
     CalicoRequest { address: IpAddr },
     /// The status has these addresses beside others of their family, and no Eip can allocate them.
     UnservedWithoutEip { addresses: Vec<IpAddr> },
-    /// The status has these addresses beside [`Record::MAX_ADDRESSES`] that ironlb serves.
+    /// The status has these addresses beside [`MAX_ADDRESSES`](ironlb_model::Record::MAX_ADDRESSES) that ironlb serves.
     UnservedOverLimit { addresses: Vec<IpAddr> },
-    /// The Service has [`Record::MAX_ADDRESSES`] addresses of the other family.
+    /// The Service has [`MAX_ADDRESSES`](ironlb_model::Record::MAX_ADDRESSES) addresses of the other family.
     NoRoomForFamily { family: IpFamily },
     /// The Service wants addresses of two families and got none of this family.
     SecondFamilyMissing { family: IpFamily, because: Box<Self> },
@@ -184,22 +178,6 @@ pub enum NotShared {
     /// The Eip limits sharing. The message must not show whether another namespace uses the key, or a tenant could
     /// test guesses.
     Limited { eip: EipName, sharing: Sharing },
-}
-
-impl fmt::Display for NotShared {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(cause) => write!(f, "sharing the address of this Service's key was refused: {cause}"),
-            Self::Limited { eip, sharing: Sharing::Never } => {
-                write!(f, "the sharing key has no effect, because spec.sharing of Eip {eip} is Never")
-            }
-            Self::Limited { eip, .. } => write!(
-                f,
-                "no address of this namespace has the sharing key; to share with another namespace, set spec.sharing \
-                 of Eip {eip} to Cluster"
-            ),
-        }
-    }
 }
 
 impl RefusalCause {
@@ -259,25 +237,6 @@ impl RefusalCause {
         }
     }
 
-    /// The message for the owner of this Service. It names the annotation for the Eip that the Service uses.
-    #[must_use]
-    pub fn message(&self, service: &Service) -> String {
-        let mut text = self.to_string();
-        if matches!(self, Self::WrongFamily { .. }) {
-            text.push_str(match service.family_policy {
-                // In a cluster that lists IPv6 first, a plain Service has only that family.
-                FamilyPolicy::SingleStack => "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack",
-                FamilyPolicy::PreferDualStack | FamilyPolicy::RequireDualStack => {
-                    "; a Service that names an Eip or is bound to one uses no other, so name an Eip for each family"
-                }
-            });
-        }
-        if matches!(self, Self::RequestsDisagree { .. }) {
-            return text;
-        }
-        text.replace(EIP, service.eip_annotation())
-    }
-
     /// True if the reason is about one of these held addresses.
     pub(crate) fn is_about(&self, addresses: &[IpAddr]) -> bool {
         match self {
@@ -318,415 +277,6 @@ impl RefusalCause {
             Self::SecondFamilyMissing { because, .. } => because.is_wait_for_eip(),
             _ => matches!(self, Self::WaitingForEip { .. }),
         }
-    }
-}
-
-const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address in spec.address of the Eip and set \
-    spec.allowNodeAddresses: true (see docs/eip.md for the risks)";
-
-/// It comes before the advice on sharing, because many users want to take the address over instead.
-const ONCE_FREE: &str = "this Service gets the address once it is free";
-
-const SHARE_NODES: &str = "put both Services into one namespace and give them the same annotation \
-    ironlb.io/sharing-key, use externalTrafficPolicy Cluster for both, or request another address";
-
-impl fmt::Display for RefusalCause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoEip { family } => write!(
-                f,
-                "no Eip serves this Service: there is no Eip, or each one is bound to other Services or has \
-                 spec.autoAssign: false; create an Eip with {family} addresses, or name an Eip in annotation {EIP}"
-            ),
-            Self::NoEipForProtocol { protocol, family } => write!(
-                f,
-                "no Eip with protocol {protocol} has {family} addresses; create one, or name an Eip in annotation {EIP}"
-            ),
-            Self::EipNotFound { eip } => {
-                write!(f, "Eip {eip} does not exist; create it, or correct annotation {EIP}")
-            }
-            Self::WaitingForEip { address } => write!(
-                f,
-                "this Service had {address} before its status was lost, and is waiting up to {} minutes for an Eip \
-                 with this address; create the Eip, or remove annotation ironlb.io/allocation to get another address \
-                 now",
-                crate::overlay::RESTORE_WAIT.as_secs() / 60
-            ),
-            Self::EipDeleting { eip } => write!(f, "Eip {eip} is being deleted; name another Eip in annotation {EIP}"),
-            Self::EipDisabled { eip } => {
-                write!(f, "Eip {eip} has spec.disable: true; set it to false, or use another Eip")
-            }
-            Self::EipUnreadable { eip } => write!(
-                f,
-                "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip allocates no \
-                 addresses; see the Eip's conditions for details"
-            ),
-            Self::EipNotForService { eip } => write!(
-                f,
-                "Eip {eip} has spec.enforceSelectors: true, and its namespaces or selectors do not match this Service; \
-                 change the Eip's spec.namespaces, spec.namespaceSelector or spec.serviceSelector, or use another Eip"
-            ),
-            Self::EipForOtherNamespaces { eip } => write!(
-                f,
-                "Eip {eip} is for other namespaces; use another Eip, add this namespace to the Eip's spec.namespaces \
-                 or spec.namespaceSelector, or set its spec.enforceSelectors to false to accept all requests"
-            ),
-            Self::FamilyClosed { family } => write!(
-                f,
-                "spec.loadBalancerSourceRanges has no {family} range, so this Service gets no new {family} address, \
-                 which would admit every client; {}",
-                how_to_add_ranges(*family)
-            ),
-            Self::EipInOverlap { eip, first } => write!(
-                f,
-                "every address of Eip {eip} is also in the older Eip {first}; remove the addresses from one of the two"
-            ),
-            Self::EipFull { eips, used, total, reserved, in_conflict, floating, reporters, not_shared } => {
-                let names: Vec<&str> = eips.iter().map(EipName::as_str).collect();
-                write!(f, "no free address: {used} of {total} in use in Eip {}", names.join(", "))?;
-                if *in_conflict {
-                    f.write_str(" or used by a host outside the cluster (condition AddressConflict)")?;
-                }
-                if *floating {
-                    f.write_str(" or on a node in the last five minutes")?;
-                }
-                if *reserved > 0 {
-                    write!(f, ", {reserved} more reserved (spec.reservations)")?;
-                }
-                if !reporters.is_empty() {
-                    let nodes: Vec<String> = reporters.iter().map(|node| format!("node {node}")).collect();
-                    write!(
-                        f,
-                        "; some addresses are reported as in use by {} (kubectl get speakers)",
-                        nodes.join(", ")
-                    )?;
-                }
-                let wait = if *floating { "wait up to five minutes, " } else { "" };
-                write!(f, "; {wait}expand spec.address, or delete a Service that has one of the addresses")?;
-                not_shared.as_ref().map_or(Ok(()), |why| write!(f, "; {why}"))
-            }
-            Self::QuotaExceeded { eip, namespace, used, limit } => write!(
-                f,
-                "namespace {namespace} has {used} {} from Eip {eip}, which allows {limit}; delete a Service, share an \
-                 address, or raise the Eip's spec.quota.addressesPerNamespace",
-                if *used == 1 { "address" } else { "addresses" },
-            ),
-            Self::WrongFamily { eip, family } => write!(
-                f,
-                "Eip {eip} has no {family} address; add a range to its spec.address, or name another Eip in annotation \
-                 {EIP}"
-            ),
-            Self::RequestUnreadable { problem } => write!(
-                f,
-                "invalid address request: {problem}; request one address, or one of each family separated by a comma"
-            ),
-            Self::RequestWrongFamily { address } => write!(
-                f,
-                "the requested address {address} is {}, but this Service does not use that family; in a dual-stack \
-                 cluster, set spec.ipFamilyPolicy: PreferDualStack, or else request another address",
-                IpFamily::of(*address)
-            ),
-            Self::RequestOutsideEip { address, eip } => write!(
-                f,
-                "the requested address {address} is not in Eip {eip}; request an address from this Eip, or name \
-                 another Eip in annotation {EIP}"
-            ),
-            Self::RequestOutsideEveryEip { address } => write!(
-                f,
-                "the requested address {address} is not in any Eip; request another address, or add this one to an \
-                 Eip's spec.address"
-            ),
-            Self::RequestExcluded { address, eip } => write!(
-                f,
-                "Eip {eip} excludes the requested address {address} (spec.exclude or spec.avoidBuggyIPs); request \
-                 another address"
-            ),
-            Self::InfrastructureAddress { address, by } => write!(
-                f,
-                "no Service can have {address}, because it is {by}; request another address, or {}",
-                if by.is_node() { ALLOW_NODE_ADDRESS } else { "add addresses to the Eip" }
-            ),
-            Self::RequestInOverlap { address, eip, first } => write!(
-                f,
-                "the requested address {address} is in Eip {eip} and in the older Eip {first}; name Eip {first}, or \
-                 remove the address from one of the two"
-            ),
-            Self::Reserved { address, eip, index } => write!(
-                f,
-                "the requested address {address} is reserved for other Services in Eip {eip} \
-                 (spec.reservations[{index}]); request another address"
-            ),
-            Self::PausedAfterConflicts { family, last } => write!(
-                f,
-                "a host outside the cluster answered for each {family} address that this Service has tried{}, so the \
-                 next try comes after 5 to 60 minutes; to end the pause, exclude the addresses of other hosts from \
-                 the Eip, or add or name another Eip",
-                last.map_or_else(String::new, |address| format!(", most recently {address}"))
-            ),
-            Self::InConflict { address, eip, mac, node } => write!(
-                f,
-                "a host outside the cluster with MAC address {mac} uses the requested address {address} of Eip {eip}, \
-                 according to node {node}; request another address, or change that host's address and wait five \
-                 minutes"
-            ),
-            Self::RequestTaken { address, by, port: Some(port) } => write!(
-                f,
-                "{by} has the requested address {address} and uses {} as well; {ONCE_FREE}; to share it, change a port",
-                PortText(*port, by)
-            ),
-            Self::RequestTaken { address, by, port: None } => write!(
-                f,
-                "{by}, which ironlb does not serve, has the requested address {address}; {ONCE_FREE}; wait, or request \
-                 another address"
-            ),
-            Self::RequestsSwapped { address, held, by } => write!(
-                f,
-                "{by} has the requested address {address} and requests {held}, so each Service waits for the other; to \
-                 swap them, request a third, free address for this Service, wait until the other one has {held}, and \
-                 then request {address} again"
-            ),
-            Self::SharingForbidden { address, by, sharing: Sharing::Namespace } => write!(
-                f,
-                "{by} has the requested address {address}; {ONCE_FREE}; to share it on other ports across namespaces, \
-                 set the Eip's spec.sharing to Cluster (see docs/eip.md for the risks)"
-            ),
-            Self::SharingForbidden { address, by, .. } => write!(
-                f,
-                "{by} has the requested address {address}; {ONCE_FREE}; the Eip does not allow sharing, so wait, or \
-                 request another address"
-            ),
-            Self::SharingNotRequested { address, by } => write!(
-                f,
-                "{by} has the requested address {address}; {ONCE_FREE}; to share it on other ports, give both Services \
-                 the same annotation {SHARING_KEY}"
-            ),
-            Self::SharingWouldMoveOwner { address, by } => write!(
-                f,
-                "{by} has the requested address {address}; {ONCE_FREE}; sharing could change which node announces it, \
-                 because one of the Services has externalTrafficPolicy Local; {SHARE_NODES}"
-            ),
-            Self::HeldByOther { address, by: Some(other), .. } if other.product == Product::ServiceLb => write!(
-                f,
-                "the status lists {address}, and {other} serves this Service, so ironlb does not change or announce \
-                 the address; {}",
-                other.product.limit()
-            ),
-            Self::HeldByOther { address, by: Some(other), .. } => write!(
-                f,
-                "the status lists {address}, and {other} serves this Service, so ironlb does not change or announce \
-                 the address; to take it over from {}, follow the migration guide",
-                other.product.name()
-            ),
-            Self::HeldByOther { service, address, by: None } => write!(
-                f,
-                "the status lists {address}, which ironlb did not allocate and no Eip can allocate; to keep it, add it \
-                 to an Eip (the address of a node also needs spec.allowNodeAddresses); to release all addresses in \
-                 the status and get a new one, after the other load balancer is gone, run `{}`",
-                cleanup_command(service)
-            ),
-            Self::OtherLoadBalancer { other, class } => {
-                write!(
-                    f,
-                    "{other} serves this Service as well, so ironlb does not assign it a new address; {}",
-                    other.product.fix(class)
-                )
-            }
-            Self::OpenElbRunning { what } => write!(
-                f,
-                "OpenELB is still in this cluster, so ironlb only observes; remove {} (see \
-                 docs/migration-from-openelb.md), and ironlb will take over the addresses unchanged",
-                what.join(", ")
-            ),
-            Self::OpenElbAfterTakeOver { what } => write!(
-                f,
-                "OpenELB was found after the migration, so ironlb still announces all addresses, but does not assign \
-                 new ones to Services with annotation {OPT_IN}: openelb; remove {}, or uninstall ironlb to roll back \
-                 (see docs/migration-from-openelb.md)",
-                what.join(", ")
-            ),
-            Self::StatusContended { by: Some(by) } => write!(
-                f,
-                "{by} keeps reverting the status, so ironlb waits up to ten minutes before writing the address again; \
-                 make sure that only one controller serves this Service"
-            ),
-            Self::StatusContended { by: None } => f.write_str(
-                "another controller keeps clearing the status, so ironlb waits up to ten minutes before writing the \
-                 address again; stop that controller (often left over from a previous load balancer; the API server's \
-                 audit log shows its name), and restart ironlb's controller to reset the backoff",
-            ),
-            Self::NoLongerSelected { class: None, opt_in: OptIn::Mistaken } => write!(
-                f,
-                "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}, but the Service keeps its address; set the \
-                 annotation to {OPT_IN_IRONLB}, or to none to release the address"
-            ),
-            Self::NoLongerSelected { class, .. } => write!(
-                f,
-                "ironlb's settings no longer select this Service, but it keeps its address; {}, or hand the Service to \
-                 another load balancer (see docs/other-load-balancers.md)",
-                class.as_ref().map_or_else(
-                    || "set the chart value serviceSelection to all".to_owned(),
-                    |class| format!("add {class} to the chart value loadBalancerClass")
-                )
-            ),
-            Self::PoolMissing { address } => write!(
-                f,
-                "{address} is no longer in any Eip, but this Service keeps it; if clients need it, create an Eip with \
-                 the address, because a speaker that restarts forgets the old Eip's settings, such as its gateways \
-                 and node selector"
-            ),
-            Self::HeldOutsideEip { address, eip } => {
-                write!(f, "{address} is no longer in spec.address of Eip {eip}, but this Service keeps it")
-            }
-            Self::HeldExcluded { address, eip } => {
-                write!(f, "Eip {eip} excludes {address}, but this Service keeps it")
-            }
-            Self::HeldAgainstSelectors { address, eip } => write!(
-                f,
-                "the selectors of Eip {eip} do not admit this Service, but it keeps {address}; to admit it, correct \
-                 the labels of the Service or its namespace, or namespaces, namespaceSelector or serviceSelector of \
-                 the Eip"
-            ),
-            Self::HeldInConflict { address, mac } => write!(
-                f,
-                "a host outside the cluster with MAC address {mac} also uses {address}, but this Service keeps it"
-            ),
-            Self::HeldInUse { address, by } if by.is_node() => write!(
-                f,
-                "{address} is {by}, but the Service keeps the address; request another address, or \
-                 {ALLOW_NODE_ADDRESS}"
-            ),
-            Self::HeldInUse { address, by } => write!(
-                f,
-                "{address} is {by}, so clients may not reach this Service, which keeps the address; request another \
-                 address"
-            ),
-            Self::HeldInOtherEip { address, eip, named } => write!(
-                f,
-                "{address} is in {}, but this Service names Eip {named}; the Service keeps the address; to move it, \
-                 request an address of that Eip, or remove annotation {EIP} and any request for this address, then set \
-                 the annotation again; to keep the address, name the Eip that contains it",
-                eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
-            ),
-            Self::HeldAgainstReservation { address, eip, index } => write!(
-                f,
-                "{address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]), but this Service \
-                 keeps it; request another address to release it"
-            ),
-            Self::HeldByOlderRule { address, requested } => write!(
-                f,
-                "this Service keeps {address}, which OpenELB 0.5 assigned from spec.loadBalancerIP, but the annotation \
-                 requests {requested}; remove one of the two requests"
-            ),
-            Self::RequestIgnored { by, requested } => write!(
-                f,
-                "{by} requests {}, but the Service keeps the address that it had before ironlb read this annotation; \
-                 correct the annotation, or move the Service by removing every annotation with this request and then \
-                 adding it again (do not use kubectl replace)",
-                listed(requested)
-            ),
-            Self::RequestsDisagree { counts, ignored } => {
-                write!(
-                    f,
-                    "{counts} takes precedence over {ignored}, which requests something else; remove the ignored \
-                     request to keep the address, or remove the other one to apply it"
-                )
-            }
-            Self::SharedClash { address, with, port: Some(port) } => write!(
-                f,
-                "{with} also has {address} and uses {} as well, so clients reach only one of the two; change a port, \
-                 or request another address",
-                PortText(*port, with)
-            ),
-            Self::SharedClash { address, with, port: None } => {
-                write!(f, "{with} also has {address}, and the two cannot share it; {SHARE_NODES}")
-            }
-            Self::SharedByOlderRule { address, with } => write!(
-                f,
-                "{with} also has {address}, which the current rules would not allow, but both keep the address; give \
-                 both Services the same annotation {SHARING_KEY} and allow sharing in the Eip's spec.sharing, or \
-                 request another address"
-            ),
-            Self::VipInExternalIps { address, by } => write!(
-                f,
-                "{by} lists {address} in spec.externalIPs, so it may receive this Service's traffic; remove the entry, \
-                 or ask an administrator to find that Service with `ironlb explain`"
-            ),
-            Self::ExternalIpTaken { address, by } => write!(
-                f,
-                "spec.externalIPs lists {address}, which is the address of {by}, so its clients may reach this \
-                 Service; remove the entry"
-            ),
-            Self::ExternalIpNotAnnounced { address, eip } => write!(
-                f,
-                "spec.externalIPs lists {address} of Eip {eip}, but ironlb does not announce it, because an entry \
-                 counts only for the first address of a Service, and only if it can be allocated; to get it, set \
-                 annotation {ADDRESSES}: {address}"
-            ),
-            Self::ExternalIpWithSourceRanges { address } => write!(
-                f,
-                "spec.externalIPs lists {address}, and kube-proxy may not apply loadBalancerSourceRanges to such an \
-                 entry, so it is not a request and any client may get through; remove the entry, and request the \
-                 address with annotation {ADDRESSES}: {address}"
-            ),
-            Self::CalicoRequest { address } => write!(
-                f,
-                "annotation {CALICO_ADDRESSES} requests {address}, but ironlb does not apply this annotation; to get \
-                 the address, set annotation {ADDRESSES}: {address}"
-            ),
-            Self::UnservedWithoutEip { addresses } => write!(
-                f,
-                "no Eip can allocate {} in the status, and ironlb announces no such address; add it to an Eip, or \
-                 release it (see docs/services.md)",
-                listed(addresses)
-            ),
-            Self::UnservedOverLimit { addresses } => write!(
-                f,
-                "ironlb serves at most {} addresses of a Service, so it does not announce {}; release some addresses, \
-                 and request them for other Services (see docs/services.md)",
-                Record::MAX_ADDRESSES,
-                listed(addresses)
-            ),
-            Self::NoRoomForFamily { family } => write!(
-                f,
-                "ironlb serves at most {} addresses of a Service, so there is no room for an {family} address; release \
-                 one of the others (see docs/services.md)",
-                Record::MAX_ADDRESSES
-            ),
-            Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
-        }
-    }
-}
-
-/// The advice for a Service whose source ranges lack this family.
-#[must_use]
-pub fn how_to_add_ranges(family: IpFamily) -> String {
-    let (all, none) = family.choose(("0.0.0.0/0", "127.0.0.1/32"), ("::/0", "::1/128"));
-    format!("add the ranges of your clients, or {none} to admit none, or {all} to admit all")
-}
-
-fn listed(addresses: &[IpAddr]) -> String {
-    addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
-}
-
-/// The command that removes what a former load balancer has left on a Service, and ironlb's record of the old address.
-fn cleanup_command(service: &ServiceId) -> String {
-    let record = r#""annotations":{"ironlb.io/allocation":null}"#;
-    let finalizer = format!(r#""$deleteFromPrimitiveList/finalizers":["{CLOUD_PROVIDER_FINALIZER}"]"#);
-    let status = r#""status":{"loadBalancer":{"ingress":null}}"#;
-    let patch = format!(r#"{{"metadata":{{{record},{finalizer}}},{status}}}"#);
-    format!("kubectl -n {} patch service {} --subresource=status --patch '{patch}'", service.namespace, service.name)
-}
-
-/// A port that two Services use, like `port 80/TCP`. The ports of Services in other namespaces are not shown.
-struct PortText<'a>(Port, &'a OtherService);
-
-impl fmt::Display for PortText<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(port, other) = self;
-        if !other.is_named {
-            return f.write_str("one of this Service's ports");
-        }
-        write!(f, "port {port}")
     }
 }
 

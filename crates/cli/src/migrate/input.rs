@@ -45,7 +45,7 @@ pub(super) fn files(paths: &[PathBuf], notes: &Notes) -> anyhow::Result<Vec<File
             let name = entry.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
             // An entry with its own -f must not be read twice.
             let is_named = paths.iter().any(|path| path.canonicalize().ok() == entry.canonicalize().ok());
-            let is_our_output = super::is_written(&entry.join(OBJECTS));
+            let is_our_output = super::output::is_written(&entry.join(OBJECTS));
             if is_named || is_our_output || name.starts_with('.') || name.ends_with(".md") {
                 continue;
             }

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use ironlb_model::{OtherLoadBalancer, Product};
+use ironlb_model::{FamilyPolicy, OtherLoadBalancer, Product};
 
 use ironlb_model::Transport;
 

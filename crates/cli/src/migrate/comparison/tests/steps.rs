@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use clap::Parser;
 use ironlb_k8s::read_once::Details;
+use ironlb_migrate::check::Record;
 use ironlb_model::well_known::label::RACK;
 use ironlb_model::{Controller, Missing, ServiceSelection};
 use ironlb_translate as translate;
