@@ -81,17 +81,9 @@ fn file(path: &Path, bytes_left: &mut u64) -> anyhow::Result<File> {
         path.display()
     );
     *bytes_left -= size;
-    Ok(File { path: path.to_owned(), text: decoded(&bytes) })
-}
-
-/// Decodes as kubectl does. PowerShell writes UTF-16.
-fn decoded(bytes: &[u8]) -> String {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes {
-        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
-        _ => return String::from_utf8_lossy(bytes).into_owned(),
-    };
-    String::from_utf16_lossy(&rest.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
+    // A byte order mark chooses the encoding, as in kubectl. PowerShell writes UTF-16.
+    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
+    Ok(File { path: path.to_owned(), text: text.into_owned() })
 }
 
 /// The DaemonSets of MetalLB's speakers, in all namespaces.

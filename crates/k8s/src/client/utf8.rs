@@ -4,6 +4,7 @@
 //! list or watch before it parses an object. So one invalid byte would hide all objects of a kind.
 
 use bytes::Bytes;
+use encoding_rs::{Decoder, UTF_8};
 use http::Response;
 use http_body_util::BodyExt;
 
@@ -12,26 +13,16 @@ pub(crate) fn replace_invalid<B>(answer: Response<B>) -> Response<impl BodyExt<D
 where
     B: BodyExt<Data = Bytes>,
 {
-    let mut decoder = Decoder::default();
-    answer.map(|body| body.map_frame(move |frame| frame.map_data(|bytes| decoder.decode(bytes))))
+    let mut decoder = UTF_8.new_decoder_without_bom_handling();
+    answer.map(|body| body.map_frame(move |frame| frame.map_data(|bytes| decode(&mut decoder, &bytes))))
 }
 
-#[derive(Debug, Default)]
-struct Decoder {
-    /// The start of a character that the next chunk may complete.
-    incomplete: Vec<u8>,
-}
-
-impl Decoder {
-    fn decode(&mut self, chunk: Bytes) -> Bytes {
-        if self.incomplete.is_empty() && str::from_utf8(&chunk).is_ok() {
-            return chunk;
-        }
-        let mut bytes = [self.incomplete.as_slice(), &chunk].concat();
-        let last_invalid = bytes.utf8_chunks().last().map_or(0, |last| last.invalid().len());
-        self.incomplete = bytes.split_off(bytes.len() - last_invalid);
-        String::from_utf8_lossy(&bytes).into_owned().into()
-    }
+/// `decoder` keeps the start of a character that the next chunk may complete.
+fn decode(decoder: &mut Decoder, chunk: &[u8]) -> Bytes {
+    // The length is `None` only if it overflows `usize`.
+    let mut text = String::with_capacity(decoder.max_utf8_buffer_length(chunk.len()).unwrap_or_default());
+    _ = decoder.decode_to_string(chunk, &mut text, false);
+    text.into()
 }
 
 #[cfg(test)]
@@ -45,8 +36,8 @@ mod tests {
         fn result_does_not_depend_on_the_chunks(parts: Vec<(String, u8)>, size in 1..9_usize) {
             // JSON ends with an ASCII character.
             let bytes: Vec<u8> = parts.iter().flat_map(|(text, byte)| text.bytes().chain([*byte])).chain(*b"}").collect();
-            let mut decoder = Decoder::default();
-            let decoded: Vec<u8> = bytes.chunks(size).flat_map(|chunk| decoder.decode(chunk.to_vec().into())).collect();
+            let mut decoder = UTF_8.new_decoder_without_bom_handling();
+            let decoded: Vec<u8> = bytes.chunks(size).flat_map(|chunk| decode(&mut decoder, chunk)).collect();
             prop_assert_eq!(decoded, String::from_utf8_lossy(&bytes).into_owned().into_bytes());
         }
     }
