@@ -127,7 +127,7 @@ renders 2 'items: [{key: ca.crt, path: client-ca.crt}]' "$mutual"
 renders 4 'optional: true' "$mutual"
 # Pods without metrics do not get the key.
 renders 1 tls.key "$https,speaker.metricsAddress="
-# With --reuse-values, a release of an older chart lacks these values.
+# `tls:` with only comments below it removes the defaults.
 diff <(render --set "$http") <(render --set "$http,monitoring.tls=null")
 
 dist=$(mktemp -d)

@@ -217,7 +217,7 @@ fn a_node_whose_kube_proxy_does_not_answer_is_preferred_less() {
 
     assert_eq!(owners(&site, [Some(true), Some(false), Some(true)]), [node_name(0), node_name(2)].into());
     assert_eq!(owners(&site, [Some(false); 3]), all, "the cluster has no kube-proxy");
-    assert_eq!(owners(&site, [Some(true), None, Some(true)]), all, "an older speaker says nothing about kube-proxy");
+    assert_eq!(owners(&site, [Some(true), None, Some(true)]), all, "an unknown state of kube-proxy is no fault");
 
     for n in [0, 2] {
         edit_node(&mut site, n, |node| node.cordoned = true);

@@ -227,8 +227,7 @@ fn run(view_change: ViewChange, ops: &[Op]) -> Result<(), String> {
     cluster.round()
 }
 
-/// Broken, the rule of earlier versions: the label shows which Eip the Service named. But the label follows the
-/// address.
+/// A wrong rule: the label shows which Eip the Service named. But the label follows the address.
 fn using_the_label(snapshot: &mut Snapshot) {
     for service in snapshot.services.values_mut().filter(|service| service.eip_label.is_some()) {
         let service = Arc::make_mut(service);
@@ -237,7 +236,7 @@ fn using_the_label(snapshot: &mut Snapshot) {
 }
 
 #[test]
-fn property_finds_the_rule_of_earlier_versions() {
+fn property_finds_a_controller_that_trusts_the_label() {
     let edits = prop::collection::vec(any_op(), 1..20);
     assert!(
         finds(500, edits, |ops| run(using_the_label, &ops).is_err_and(|fault| fault.contains("by an edit of an Eip")))
