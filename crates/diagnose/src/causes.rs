@@ -289,8 +289,8 @@ fn allows_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
     names_interface(eip, nic) || (eip.interfaces.is_empty() && eip.interface == InterfaceChoice::BySubnet)
 }
 
-pub(crate) fn names_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
-    eip.named_interfaces().iter().any(|name| nic.name == *name || nic.alternative_names.contains(name))
+fn names_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
+    eip.named_interfaces().iter().any(|name| ironlb_model::Nic::from(nic).is_called(name))
 }
 
 fn is_usable(snapshot: &Snapshot, (node, nic): &Nic<'_>) -> bool {

@@ -6,11 +6,10 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::annotation::DRAIN;
 use ironlb_model::{
-    Eip, ExcludeLabel, Holders, InterfaceChoice, IpFamily, Node, NodeIndex, Pools, ReducedEndpoints, ReportedInterface,
-    Role, Service, Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
+    Eip, ExcludeLabel, Holders, IpFamily, Nic, NicChoice, Node, NodeIndex, Pools, ReducedEndpoints, Role, Service,
+    Snapshot, SpeakerReport, TrafficPolicy,
 };
 
-use crate::causes::names_interface;
 use crate::failed_nodes::failure_of;
 use crate::obstacle::{Obstacle, node_obstacle};
 use crate::text::{MAX_NAMED, joined};
@@ -66,7 +65,7 @@ pub(crate) fn handovers(
     let mut groups: BTreeMap<Handover, Vec<IpAddr>> = BTreeMap::new();
     for (&address, name) in &owner.owned {
         let eip = pools.spanning(address).map_or(&deleted_eip, |index| pools.eip(index));
-        let interface = owner.interfaces.iter().find(|nic| nic.name == *name);
+        let interface = owner.interfaces.iter().find(|nic| nic.name == *name).map(Nic::from);
         let vip = OwnedVip { snapshot, exclude_label, address, eip, owner, interface };
         groups.entry(vip.handover(&services.remove(&address).unwrap_or_default())).or_default().push(address);
     }
@@ -81,7 +80,7 @@ struct OwnedVip<'a> {
     eip: &'a Eip,
     owner: &'a SpeakerReport,
     /// The interface on which the owner answers. `None` if its report does not list the interface.
-    interface: Option<&'a ReportedInterface>,
+    interface: Option<Nic<'a>>,
 }
 
 impl OwnedVip<'_> {
@@ -153,8 +152,8 @@ impl OwnedVip<'_> {
 
     /// Why a drained owner does not hand over to this node, although the node could serve the vip.
     fn why_only_at_stop(&self, node: &Node) -> Option<&'static str> {
-        let is_on_subnet = self.allowed_interfaces(node).iter().any(|nic| has_subnet_of(nic, self.address));
-        if self.interface.is_some_and(|own| has_subnet_of(own, self.address)) && !is_on_subnet {
+        let is_on_subnet = self.allowed_interfaces(node).iter().any(|nic| self.is_on_subnet(nic));
+        if self.interface.is_some_and(|own| self.is_on_subnet(&own)) && !is_on_subnet {
             return Some("the node that could take over is not on the subnet of the address");
         }
         // An owner that gives way hands over even to a drained node.
@@ -164,42 +163,22 @@ impl OwnedVip<'_> {
         None
     }
 
-    /// True if the node could answer on the owner's LAN. Interfaces without a subnet count as one LAN.
+    /// True if the node could answer on the owner's LAN.
     fn is_on_lan(&self, node: &Node) -> bool {
         let Some(own) = self.interface else { return true };
-        let lacks_subnet = |nic: &ReportedInterface| subnets(&nic.prefixes).next().is_none();
-        self.allowed_interfaces(node).iter().any(|nic| {
-            has_subnet_of(nic, self.address)
-                || is_same_lan(&own.prefixes, &nic.prefixes)
-                || (lacks_subnet(own) && lacks_subnet(nic))
-        })
+        let shares_subnet = |nic: &Nic<'_>| nic.subnets().any(|subnet| own.subnets().any(|same| same == subnet));
+        self.allowed_interfaces(node).iter().any(|nic| self.is_on_subnet(nic) || shares_subnet(nic))
     }
 
-    fn allowed_interfaces(&self, node: &Node) -> Vec<&ReportedInterface> {
+    fn is_on_subnet(&self, nic: &Nic<'_>) -> bool {
+        nic.longest_match(self.address).is_some()
+    }
+
+    fn allowed_interfaces(&self, node: &Node) -> Vec<Nic<'_>> {
         let Some(report) = self.snapshot.speakers.get(&node.name) else { return Vec::new() };
-        let working = report.interfaces.iter().filter(|nic| nic.up);
-        if let Some(wanted) = node.layer2_interface {
-            let chosen: Vec<_> =
-                working.clone().filter(|nic| nic.prefixes.iter().any(|own| wanted.contains(&own.addr()))).collect();
-            if !chosen.is_empty() {
-                return chosen;
-            }
-        }
-        if let Some(target) = self.can_reach_target() {
-            let route = report.can_reach.get(&target);
-            return working.filter(|nic| route == Some(&nic.name) || has_subnet_of(nic, target)).collect();
-        }
-        working.filter(|nic| self.eip.named_interfaces().is_empty() || names_interface(self.eip, nic)).collect()
+        let nics: Vec<_> = report.interfaces.iter().map(Nic::from).collect();
+        NicChoice::of(self.eip).allows(&nics, node, &report.can_reach)
     }
-
-    fn can_reach_target(&self) -> Option<IpAddr> {
-        let InterfaceChoice::CanReach(target) = self.eip.interface else { return None };
-        self.eip.interfaces.is_empty().then_some(target)
-    }
-}
-
-fn has_subnet_of(interface: &ReportedInterface, address: IpAddr) -> bool {
-    subnets(&interface.prefixes).any(|subnet| subnet.contains(&address))
 }
 
 /// `None` if the node is in service. A report does not show whether a route is about to leave, so the text fits both

@@ -63,7 +63,15 @@ fn address_that_can_move_needs_the_annotation_and_then_a_wait() {
 fn address_that_a_drain_does_not_move_has_its_cause_and_its_effect() {
     let eip = |spec: Value| json!({"Eip lan": {"spec": spec}});
     let other_lan = json!([{"name": "eth0", "up": true, "prefixes": ["198.51.100.1/24"]}]);
+    let routed_elsewhere = json!({
+        "Eip lan": {"spec": {"interface": "can_reach:192.0.2.254"}},
+        "Speaker n1": {"status": {"interfaces": [
+            {"name": "eth0", "up": true, "prefixes": ["192.0.2.2/24"]},
+            {"name": "eth1", "up": true, "prefixes": ["198.51.100.1/24"], "canReach": ["192.0.2.254"]},
+        ]}},
+    });
     for (patch, cause, effect) in [
+        (routed_elsewhere, "n1: it has no working interface", DOWN),
         (json!({"Node n1": null, "Speaker n1": null}), "only this node", DOWN),
         (eip(json!({"nodeSelector": {"matchLabels": {"edge": "yes"}}})), "n1: the nodeSelector", DOWN),
         (json!({"Speaker n1": {"status": {"ready": false}}}), "n1: this node's report", DOWN),
