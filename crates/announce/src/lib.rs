@@ -7,7 +7,8 @@
 //! - `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `boot`, `kube_proxy`: whether this node can already forward connections;
-//! - `proxy_table`, `ip_forwarding`, `data_path`: whether a node passes no connection to a pod, and when vips leave it;
+//! - `proxy_table`, `ip_forwarding`, `data_path`: whether a node has a [fault](ironlb_model::NodeFault), and when vips
+//!   leave it;
 //! - `gateways`, `return_path`: which way replies take, and whether the kernel of this node drops packets of clients;
 //! - `owners`, `forwarding`: which nodes may have connections to a vip, and whether other nodes can forward to them;
 //! - `takeover`: how the switch from OpenELB keeps connections and spreads the vips;
