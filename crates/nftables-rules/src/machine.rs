@@ -197,6 +197,7 @@ impl RulesMachine {
         }
 
         self.remove_at = None;
+        // `load_if_changed` compares only the decision and the pods, so it would miss a change of kube-proxy.
         if (before.proxy, before.proxy_change) == (self.facts.proxy, self.facts.proxy_change) {
             self.load_if_changed(now);
         } else {

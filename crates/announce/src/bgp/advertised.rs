@@ -232,9 +232,11 @@ impl<'a> Inputs<'a> {
     /// True if the data path of this node is broken, and works on another node that can advertise the vip.
     fn lacks_data_path(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
         let family = IpFamily::of(vip.address);
-        let Some(paths) = self.candidates.data_paths(Role::BgpRoutes, vip.address) else { return false };
-        let Some(successors) = paths.successors_of(own) else { return false };
-        // Sharing may have narrowed `nodes` to this node, while the others no longer do so.
+        let paths = self.candidates.data_paths(Role::BgpRoutes, vip.address);
+        // There are successors only if the data path of this node has long been broken.
+        let Some(successors) = paths.and_then(|paths| paths.successors_of(own)) else { return false };
+        // For a shared vip, `nodes` can be only this node, because it alone serves all Services. The other nodes avoid a
+        // broken data path when they make that choice, so a successor need not be in `nodes`.
         let mut able = successors.iter().filter(|n| nodes.contains(*n) || vip.holders.may_need_different_nodes());
         able.any(|n| self.candidates.nodes[n].has_routes(eip, family))
     }

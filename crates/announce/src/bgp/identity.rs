@@ -33,7 +33,7 @@ pub(super) fn own_identity(snapshot: &Snapshot, view: &LocalView) -> Result<BgpI
 
     let rack = rack_of(node, conf);
     let of_rack = rack.and_then(|rack| conf.as_per_rack.as_ref()?.get(rack).copied());
-    // As in OpenELB: nodes of a rack with an AS number use their own router IDs.
+    // As in OpenELB, each node in a rack uses its own router ID, even if `asPerRack` does not list that rack.
     let configured = if rack.is_some() { None } else { conf.router_id };
 
     Ok(BgpIdentity {
@@ -50,6 +50,7 @@ pub(super) fn default_conf(snapshot: &Snapshot) -> Option<&LocalBgpConfig> {
     snapshot.bgp_confs.values().find_map(|conf| conf.local_config.as_ref())
 }
 
+/// The rack in the label of a node. Without `asPerRack`, no node has a rack.
 pub(super) fn rack_of<'a>(node: &'a Node, conf: &LocalBgpConfig) -> Option<&'a str> {
     conf.as_per_rack.as_ref()?;
     node.labels.get(RACK).filter(|rack| !rack.is_empty())

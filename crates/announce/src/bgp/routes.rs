@@ -163,7 +163,8 @@ impl<'a> Export<'a> {
     ) -> Option<RouteAttributes> {
         // The policy sees the usual AS path, because one that accepts only our own AS number would reject a longer path.
         let prepended = low.as_path(self.session);
-        let usual_path = attributes.as_path.strip_suffix(prepended.as_slice()).unwrap_or_default().to_vec();
+        // Before the policy, the path only repeats our own AS number, so it does not matter which entries go.
+        let usual_path = attributes.as_path.iter().skip(prepended.len()).copied().collect();
         let mut changed =
             self.apply_policy(policy, key, &RouteAttributes { as_path: usual_path, ..attributes.clone() })?;
 

@@ -140,7 +140,8 @@ impl<'j> Judgment<'j> {
         preferred
     }
 
-    /// If this node is about to be excluded, it ranks after all preferred nodes, in the order of the names.
+    /// If `preferred` excludes this node, it ranks after all preferred nodes, in the order of the names. With that rank
+    /// it claims the vip as a last resort, if no node answers. Call this before `nodes` is narrowed to `preferred`.
     fn rank_own_node_after(&mut self, preferred: &NodeSet) {
         if let Some(own) = self.candidates.own
             && self.nodes.contains(own)

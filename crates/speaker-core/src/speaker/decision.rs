@@ -37,10 +37,11 @@ impl Speaker {
         self.drain_lan_outputs();
     }
 
+    /// Follows the carrier of the interface with the node's first InternalIP, and logs each change.
     fn update_cluster_link(&mut self) {
-        let address = self.own_node().and_then(|node| node.addresses.first().copied());
+        let internal_ip = self.own_node().and_then(|node| node.addresses.first().copied());
         let interfaces = self.interfaces.with_last_addresses();
-        let has_changed = self.cluster_link.update(address, interfaces, self.has_clients(), self.now);
+        let has_changed = self.cluster_link.update(internal_ip, interfaces, self.has_clients(), self.now);
         if has_changed && let Some(interface) = &self.cluster_link.interface {
             self.outputs.push_back(Output::Event(Event::Carrier(interface.clone(), self.cluster_link.carrier)));
         }
