@@ -1,5 +1,5 @@
-//! The shorter times of `docs/design/combined-failures.md`: what must hold in a cluster with faults, and how long it may be
-//! broken. `recovery.rs` checks the promise to users, which is wider.
+//! What must hold in a cluster with faults, and how long it may be broken. These times are shorter than the promise to
+//! users in `docs/design/combined-failures.md`, which `recovery.rs` checks.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use crate::cluster::{CLUSTER, Cluster, FRONT, Lan, lan_of};
 use crate::network::GATEWAY;
 use crate::site;
 
-/// The times of the table, in milliseconds, with room for a second fault.
+/// The limits are in milliseconds, with room for a second fault.
 const AT_ONCE: u64 = 6_000;
 /// A single witness that is not heard waits for 11 s.
 const UNHEARD: u64 = 12_000;
