@@ -31,7 +31,7 @@ needs 'Linux 5.13 and nftables 0.9.9 or later, for the tables of the speaker.' '
 # Only a dry run, because the lab loads this module itself and then resets what it changes.
 [[ -e /proc/sys/net/bridge ]] || modprobe --dry-run --quiet br_netfilter || lacks 'the kernel module br_netfilter.'
 
-# The demo's site alone uses 0.9 GB, and its files are in memory too (tests/lab/README.md).
+# The demo's site alone uses 0.9 GB (measured), and its files are in memory too.
 memory_mb=$(awk '/^(MemTotal|SwapTotal):/ { sum += $2 } END { print int(sum / 1024) }' /proc/meminfo)
 ((memory_mb >= 1500)) || lacks "1500 MB of memory or more. This machine has $memory_mb MB."
 

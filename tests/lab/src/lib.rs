@@ -11,7 +11,7 @@
 //! lab changes nothing outside the sandbox. A sandbox holds one site at a time, and several sandboxes can run at the
 //! same time.
 //!
-//! Start with [`Site`] and [`SiteSpec`]. `README.md` lists the costs of a site.
+//! Start with [`Site`] and [`SiteSpec`]. `README.md` describes the hosts and the faults.
 //!
 //! ```no_run
 //! use ironlb_lab::{Lifetime, Site, SiteSpec, sandbox};
