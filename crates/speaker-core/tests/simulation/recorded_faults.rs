@@ -1,5 +1,5 @@
-//! Combinations of faults that have found a bug. Each test has only the faults that the bug needs, and runs with several
-//! seeds, so that it does not depend on the delays that one seed happens to give.
+//! Combinations of faults that random histories rarely produce. Each test has only the faults that its case needs, and
+//! runs with several seeds, so that it does not depend on the delays that one seed happens to give.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ fn assert_promise_holds(cluster: impl Fn(u64) -> Cluster, steps: &[Step]) {
 
 /// Both nodes can serve the older Service of a shared vip, but only n1 has a pod of the later one.
 ///
-/// The bug in the next three tests: a new speaker on n0 heard no node, and left the vip to n1.
+/// In the next three tests, a new speaker on n0 hears no node, and must not leave the vip to n1.
 fn two_nodes_with_shared_vip(seed: u64) -> Cluster {
     let vip = ip("192.168.9.0");
     let services = [Allocate(vip, TrafficPolicy::Local, vec![0, 1]), Share(vip, vec![1])];
@@ -111,7 +111,7 @@ fn a_new_speaker_serves_a_shared_vip_if_the_node_with_all_pods_has_a_dead_switch
 /// Only n2 has the pods of both Services, but clients cannot reach it. So n0 or n1 owns the vip. If that owner is cut
 /// off from the pods, the other node must replace it.
 ///
-/// The bug: the owner kept offering the vip to n2, and no other node takes an offer as the last resort.
+/// The owner must not keep offering the vip to n2, because no other node takes an offer as the last resort.
 #[test]
 fn a_shared_vip_moves_to_the_only_node_that_reaches_both_clients_and_pods() {
     let vip = ip("192.168.9.0");
@@ -141,7 +141,7 @@ fn a_shared_vip_moves_to_the_only_node_that_reaches_both_clients_and_pods() {
 
 /// Only n0 has the pod of the later Service, and its speaker exits. Its last report stays valid, and shows no LAN.
 ///
-/// The bug: the next owner kept offering the vip to n0, so no node replaced that owner when it lost its cluster link.
+/// If the next owner kept offering the vip to n0, no node would replace that owner when it loses its cluster link.
 #[test]
 fn a_shared_vip_is_not_offered_to_a_speaker_that_has_left() {
     let vip = ip("192.168.9.0");
@@ -194,7 +194,7 @@ fn an_upgrade_moves_no_shared_vip_after_the_speaker_of_the_common_node_has_left(
 
 /// Only n2 has the pods of both Services, and it works only on the other LAN.
 ///
-/// The bug: speakers that started later had never heard n2 on the LAN of the vip, so they kept the vip for n2.
+/// Speakers that start later have never heard n2 on the LAN of the vip, and must not keep the vip for n2.
 #[test]
 fn new_speakers_replace_an_owner_after_the_common_node_has_failed_on_one_lan() {
     let vip = ip("192.168.9.0");
@@ -221,7 +221,7 @@ fn new_speakers_replace_an_owner_after_the_common_node_has_failed_on_one_lan() {
 /// While n2 cannot receive on the LAN of the vip, the vip moves from n0 to n1, and then its pod moves to n2. n1 offers
 /// the vip at once, because it hears n2 on the other LAN.
 ///
-/// The bug: after the repair, n2 saw only that n0 had dropped its claim. The wait for a withdrawn vip was 20 s then.
+/// After the repair, n2 sees that n0 has dropped its claim. It must not wait as long as for a withdrawn vip.
 #[test]
 fn a_node_that_has_missed_a_move_takes_the_offer_of_the_new_owner() {
     let vip = ip("192.168.9.0");
@@ -247,7 +247,7 @@ fn a_node_that_has_missed_a_move_takes_the_offer_of_the_new_owner() {
 /// n1 has no API server, so it does not see that it loses its pod. When it stops hearing n0, it claims the vip, and n0
 /// replaces it. Then the pod moves to n1, and n0 offers the vip while the hellos of n1 are late.
 ///
-/// The bug: an offer ends only for a claim that is on time, and a hello with the same claims caused no comparison.
+/// An offer ends only for a claim that is on time, so even a hello with the same claims must cause a comparison.
 /// Any other change would end the offer too. So the faults come after n1 is stale, and well before its report expires.
 #[test]
 fn an_offer_ends_when_the_hellos_of_a_second_owner_are_on_time_again() {
@@ -273,7 +273,7 @@ fn an_offer_ends_when_the_hellos_of_a_second_owner_are_on_time_again() {
 
 /// n2 runs for a moment just before n1 starts. Only n1 has a pod.
 ///
-/// The bug: the hellos of n0 repeated both the last change of n2 and its exit, so n1 waited for the claims of n2.
+/// If the hellos of n0 repeated both the last change of n2 and its exit, n1 could wait for the claims of n2.
 #[test]
 fn a_new_speaker_does_not_wait_for_one_that_has_just_left() {
     let vip = ip("192.168.9.0");
@@ -415,7 +415,7 @@ fn a_vip_leaves_a_lossy_link_on_a_lan_without_a_subnet() {
 
 /// n0 stops receiving while it is alone, so it never hears n1.
 ///
-/// The bug: a speaker tested its hearing only if a report showed another one in its subnet.
+/// A speaker must test its hearing even if no report shows another speaker in its subnet.
 #[test]
 fn a_deaf_owner_that_was_alone_is_replaced_without_a_subnet_or_without_the_api_server() {
     for (has_subnet, has_api_server) in [(false, true), (true, false)] {
@@ -441,7 +441,7 @@ fn a_deaf_owner_that_was_alone_is_replaced_without_a_subnet_or_without_the_api_s
 
 /// n1 is drained, and n2 stays a candidate although its client port is dead. Then the owner n0 cannot reach the pod.
 ///
-/// The bug: n0 kept offering the vip to n2, and a drained node takes no offer.
+/// n0 must not keep offering the vip to n2, because a drained node takes no offer.
 #[test]
 fn a_drained_node_takes_a_vip_that_only_an_unheard_node_could_take_too() {
     let vip = ip("192.168.9.0");
@@ -484,7 +484,7 @@ fn a_vip_leaves_an_owner_that_stopped_receiving_while_it_was_alone() {
 
 /// n1 says on the second LAN that it has lost its cluster link. Then n0 stops hearing that LAN, and n1 recovers.
 ///
-/// The bug: n0 believed that last hello for good, and so it never handed a vip over to n1.
+/// If n0 believed that last hello for good, it would never hand a vip over to n1.
 #[test]
 fn a_vip_moves_to_a_recovered_node_although_the_owner_has_lost_another_lan() {
     let eips = [eip("cluster", "10.0.0.0/30"), eip("front", "192.168.9.0/30")];
@@ -509,7 +509,7 @@ fn a_vip_moves_to_a_recovered_node_although_the_owner_has_lost_another_lan() {
 
 /// The next owner's link begins to lose frames as soon as it has the vip, as in a flood that follows the vip.
 ///
-/// The bug: that node suspected a flood for as long as its losses lasted, and so it kept the vip for good.
+/// If that node suspected a flood for as long as its losses last, it would keep the vip for good.
 #[test]
 fn a_vip_leaves_a_second_lossy_link_some_minutes_after_the_first_one_is_repaired() {
     let vip = ip("192.168.9.0");
@@ -534,7 +534,7 @@ fn a_vip_leaves_a_second_lossy_link_some_minutes_after_the_first_one_is_repaired
 /// By its old objects, n0 is the only common node of a shared vip. The cordoned n2 replaces it. Then n1 gets the API
 /// server back, and cannot yet tell that n0 is cut off.
 ///
-/// The bug: n2 offered the vip to n1, n0 took the offer, and n2 replaced n0 again, twice a second.
+/// The vip must not flap: if n2 offered it to n1, n0 would take the offer, and n2 would replace n0 again.
 #[test]
 fn a_cordoned_node_leaves_an_owner_without_the_api_server_to_a_healthy_node() {
     let vip = ip("192.168.9.0");

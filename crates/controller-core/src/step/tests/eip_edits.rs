@@ -227,7 +227,8 @@ fn run(view_change: ViewChange, ops: &[Op]) -> Result<(), String> {
     cluster.round()
 }
 
-/// A wrong rule: the label shows which Eip the Service named. But the label follows the address.
+/// A faulty controller that the property must catch: it reads the requested Eip from the label, which follows the
+/// address.
 fn using_the_label(snapshot: &mut Snapshot) {
     for service in snapshot.services.values_mut().filter(|service| service.eip_label.is_some()) {
         let service = Arc::make_mut(service);
