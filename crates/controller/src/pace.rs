@@ -12,7 +12,7 @@ use ironlb_model::Timestamp;
 const DIVISOR: u32 = 40;
 
 /// Decisions may use this much CPU time at once. Chosen: a single Service causes about six decisions, and each takes
-/// 50 ms beside 10,000 other Services (`docs/design/measurements.md`). So a single Service never waits.
+/// 50 ms beside 10,000 other Services. So a single Service never waits.
 const BURST: Duration = Duration::from_millis(500);
 
 /// The longest pause. A tenant's stream of changes delays the Services of others by at most this time.

@@ -90,7 +90,8 @@ impl NodeFault {
                 is_inherited: true,
             },
             // The rules of kube-proxy stay in the kernel, so the node serves until the pods change. That is no reason to
-            // move a live vip, to separate Services, or to delay a drain.
+            // move a live vip, to separate Services, or to delay a drain. A node whose kubelet is down too has stopped,
+            // and loses its vips (`Candidates::stopped` in crate `announce`).
             Self::KubeProxyDown => Effects {
                 family: None,
                 layer2: Effect::ChosenLast,

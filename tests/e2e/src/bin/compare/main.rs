@@ -1,6 +1,6 @@
 //! `make compare` measures ironlb and MetalLB back to back, prints the table of the README, and draws its picture.
 //!
-//! The arguments are the directory with MetalLB's files, and the number of runs. `docs/tested.md` explains both.
+//! The arguments are the directory with MetalLB's files, and the number of runs. See `docs/design/measurements.md`.
 //!
 //! Each run gives each product a new site. Only [`product`] knows how they differ, so [`measure`] treats them alike.
 

@@ -73,7 +73,7 @@ impl Disruption {
     }
 }
 
-/// The table in `docs/bgp.md`, without its times.
+/// The table in `docs/bgp.md`.
 fn expected(protection: Protection, disruption: Disruption, router: Software) -> Expected {
     let moves = |changes| Expected::Moves { changes, breaks: true };
     match disruption {
