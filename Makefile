@@ -264,6 +264,18 @@ test-evpn: prerequisites lab-bin lab-images ## Layer 2 behind an EVPN fabric wit
 	    $(PART) "scenarios behind an EVPN fabric$${text:+: $$text}" scripts/with-lab.sh $(BUILT)/evpn $$text; \
 	done
 
+# The site starts with the earlier image. This clone's image gets another tag, because both may have the same version.
+.PHONY: test-upgrade earlier-commit
+test-upgrade: export FROM := $(FROM)
+test-upgrade: earlier-commit prerequisites lab-bin machine ## upgrade from an earlier build under traffic, roll back, and upgrade again; FROM=commit or tag
+	@earlier=$$(scripts/earlier-build.sh "$$FROM"); \
+	scripts/images.sh dev "$$earlier" backend pause; \
+	IRONLB_TAG=next scripts/images.sh dev "$$earlier/next" ironlb; \
+	IRONLB_IMAGES=$$earlier $(PART) "upgrade from $$FROM" scripts/with-lab.sh $(BUILT)/upgrade
+
+earlier-commit:
+	@[[ -n $$FROM ]] || { echo 'Name the commit or tag of the previous release: make test-upgrade FROM=v0.1.0' >&2; exit 1; }
+
 # The guest is slow, so it needs the release build.
 .PHONY: test-kernel
 test-kernel: platform-site lab-bin lab-images prerequisites-image ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there
@@ -333,7 +345,7 @@ compare: metallb-files platform-site lab-bin lab-images prerequisites-image ## m
 
 metallb-files:
 	@for file in metallb-native.yaml controller.tar speaker.tar; do \
-	    [[ -f '$(METALLB)'/$$file ]] || { echo "The directory METALLB='$(METALLB)' has no $$file. See docs/tested.md#repeat-the-comparison." >&2; exit 1; }; \
+	    [[ -f '$(METALLB)'/$$file ]] || { echo "The directory METALLB='$(METALLB)' has no $$file. See docs/design/measurements.md#repeat-the-comparison." >&2; exit 1; }; \
 	done
 
 # Not `?=`, because other projects set ARCH in the environment.

@@ -7,6 +7,7 @@
 # are not static, and the images get the shared libraries of this machine. It also has the IMAGE `demo`, the program DIRECTORY/demo.
 #
 # ARCHITECTURES lists the architectures of the images: amd64, arm64. By default it is that of this machine.
+# IRONLB_TAG is the tag of the image `ironlb`. By default it is the version.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 profile=$1 directory=$2
@@ -92,7 +93,7 @@ for image in "${images[@]}"; do
     ironlb)
         # No registry has this name. So a node without the image reports an error and does not ask a public registry.
         # release.sh repeats these settings.
-        pack ironlb "localhost/ironlb/ironlb:$version" ironlb \
+        pack ironlb "localhost/ironlb/ironlb:${IRONLB_TAG:-$version}" ironlb \
             --user 65532:65532 --label "org.opencontainers.image.version=$version" \
             --label org.opencontainers.image.licenses=Apache-2.0 --label org.opencontainers.image.title=ironlb
         ;;

@@ -110,7 +110,7 @@ pub fn peer_name(ns: &TestNamespace<'_>, router: &Router) -> String {
 
 /// A node as the neighbor of a router.
 #[must_use]
-pub fn neighbor(node: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Neighbor {
+pub fn neighbor(node: impl Into<IpAddr>, protection: Protection, bfd_ms: u32) -> Neighbor {
     Neighbor {
         hold_time: HOLD_TIME,
         graceful_restart: protection.graceful,
@@ -125,9 +125,9 @@ fn routers_as(protection: Protection) -> u32 {
 
 /// The spec of the BgpPeer for a router.
 #[must_use]
-pub fn peer(router: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Value {
+pub fn peer(router: impl Into<IpAddr>, protection: Protection, bfd_ms: u32) -> Value {
     json!({
-        "conf": {"peerAs": routers_as(protection), "neighborAddress": router},
+        "conf": {"peerAs": routers_as(protection), "neighborAddress": router.into()},
         // One connection attempt per second: scenarios wait for sessions.
         "timers": {"config": {"holdTime": HOLD_TIME.to_string(), "connectRetry": "1"}},
         "gracefulRestart": {"enabled": protection.graceful, "restartTime": 30},

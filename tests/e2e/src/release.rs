@@ -34,7 +34,12 @@ pub const IMAGE: &str = "image.repository=localhost/ironlb/ironlb";
 
 /// Runs `helm ACTION ironlb charts/ironlb` as in the README, and waits for its end.
 pub async fn helm(cluster: &TestCluster, action: &str, more: &[&str]) -> Result<String> {
-    let chart = checkout("charts/ironlb").canonicalize().context("charts/ironlb")?;
+    helm_with_chart(cluster, action, &checkout("charts/ironlb"), more).await
+}
+
+/// Like [`helm`], with the chart in this directory.
+pub async fn helm_with_chart(cluster: &TestCluster, action: &str, chart: &Path, more: &[&str]) -> Result<String> {
+    let chart = chart.canonicalize().with_context(|| chart.display().to_string())?;
     let chart = chart.to_str().context("a path that is not text")?;
     let mut options = vec!["--namespace", NAMESPACE, "--create-namespace", "--set", IMAGE, "--wait", "--timeout=10m"];
     if cluster.site.minor_version()? < 30 {
