@@ -11,6 +11,7 @@ mod restore;
 mod settings;
 mod several_addresses;
 mod several_owners;
+mod stored;
 mod undone;
 mod withheld;
 
