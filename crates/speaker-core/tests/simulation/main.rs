@@ -226,7 +226,7 @@ fn power_cut_without_hellos(cluster: &mut Cluster) -> Verdict {
     only_its_vips_moved(cluster, &before, node)
 }
 
-/// The time does not grow with the number of vips. `docs/high-availability.md` promises 3 s, and 0.5 s for each node.
+/// The time does not grow with the number of vips. `docs/layer2.md` promises 3 s, and 0.5 s for each node.
 #[test]
 fn failover_of_300_vips_without_hellos_takes_seconds() {
     struct Case {

@@ -1,5 +1,5 @@
-//! The promise of `docs/high-availability.md`: an outage ends by itself. `docs/design/combined-failures.md` defines its
-//! terms and its three exceptions.
+//! The promise of `docs/high-availability.md`: an outage ends by itself, with three exceptions.
+//! `docs/design/combined-failures.md` defines its terms.
 //!
 //! Users rely on these checks, so they get no further exception. `promise.rs` has the shorter times.
 

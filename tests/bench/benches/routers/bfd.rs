@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const MEDIAN_LIMIT: Duration = Duration::from_millis(150);
 /// The limit with both cores busy. The switch and the threads need a few milliseconds more. Chosen.
 const P99_LIMIT: Duration = Duration::from_millis(175);
-/// docs/bgp.md promises this time for BIRD.
+/// Chosen: the detection time and one more interval. `docs/performance.md` has the measured time.
 const WORST_LIMIT: Duration = Duration::from_millis(200);
 
 pub(crate) async fn fifty(network: &Network) -> Result<bool> {

@@ -117,7 +117,7 @@ impl Row {
         }
     }
 
-    /// True if the daemon supports this row. `docs/design/interop.md` has the same table.
+    /// True if the daemon supports this row. `docs/design/interop.md` lists the same differences.
     pub(crate) fn is_supported_by(self, software: Software) -> bool {
         match self {
             // OpenBGPD 7.7 does not know RFC 8950.
