@@ -80,8 +80,7 @@ pub(super) fn minimum_ttl(setup: &Setup) -> u8 {
 /// A classic BPF program. The kernel drops packets with a smaller TTL before they are queued.
 ///
 /// The state machine checks the TTL too. The filter protects the queue and this thread from a flood from distant hosts.
-/// Measured with 200,000 packets a second of TTL 64: sessions of 3 x 50 ms failed every second without the filter, and
-/// never with it.
+/// Without it, 200,000 such packets a second end sessions of 3 x 50 ms.
 fn ttl_filter(family: Family, minimum_ttl: u8) -> [SockFilter; 4] {
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_AT_LEAST: u16 = 0x35;
