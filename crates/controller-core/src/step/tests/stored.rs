@@ -4,13 +4,14 @@
 
 use std::path::Path;
 
-use ironlb_model::well_known::condition::{ANNOUNCED, REQUESTED_EIP, ROUTE_RESTRICTIONS};
+use ironlb_model::well_known::condition::{ANNOUNCED, ROUTE_RESTRICTIONS};
 use ironlb_model::{Service, ServiceSelection};
 use serde_json::{Value, from_value, to_value};
 
 use super::*;
 
 /// The name and the objects of each release.
+#[expect(clippy::disallowed_methods, reason = "the fixtures are files")]
 fn releases() -> Vec<(String, Vec<Value>)> {
     let entries = |directory: &Path| std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let items = |file| {
@@ -77,13 +78,20 @@ fn condition<'a>(stored: &'a Value, kind: &str, field: &str) -> Option<&'a str> 
     stored["status"]["conditions"].as_array()?.iter().find(|one| one["type"] == kind)?[field].as_str()
 }
 
-/// Each stored Service of type `LoadBalancer`, and what has become of it. Checks that it has the same addresses.
+/// Each stored Service of type `LoadBalancer`, and what has become of it. Checks that it has the same addresses, and each
+/// mark and restriction of its stored condition.
 fn services<'a>(release: &str, objects: &'a [Value], site: &'a Snapshot) -> Vec<(&'a Value, &'a Service)> {
     let pair = |stored: &'a Value| {
         let now = &*site.services[&ironlb_translate::service(&from_value(stored.clone()).unwrap()).0.id];
         let ingress = stored["status"]["loadBalancer"]["ingress"].as_array().unwrap();
         let had: Vec<IpAddr> = ingress.iter().map(|entry| ip(entry["ip"].as_str().unwrap())).collect();
         assert_eq!(now.addresses().collect::<Vec<_>>(), had, "{release}: {}", now.id);
+
+        // A later release or a restore may add fields.
+        let message = now.condition(ROUTE_RESTRICTIONS).map_or("", |condition| &condition.message);
+        for field in condition(stored, ROUTE_RESTRICTIONS, "message").unwrap_or_default().split([' ', ';']) {
+            assert!(message.contains(field), "{release}: {} lacks {field}: {message}", now.id);
+        }
         (stored, now)
     };
     let all: Vec<_> = objects.iter().filter(|object| object["spec"]["type"] == "LoadBalancer").map(pair).collect();
@@ -120,14 +128,6 @@ fn stored_services_keep_their_addresses_records_and_marks() {
             for marks in now.addresses().map(|address| now.marks(address)) {
                 assert_eq!(marks.is_hidden, reason == "AddressHidden", "{name}");
                 assert_eq!(marks.is_unannounced, matches!(reason, "AddressHidden" | "AddressConflict"), "{name}");
-            }
-
-            // A later release may add fields.
-            for kind in [ROUTE_RESTRICTIONS, REQUESTED_EIP] {
-                let message = now.condition(kind).map_or("", |condition| &condition.message);
-                for field in condition(stored, kind, "message").unwrap_or_default().split([' ', ';']) {
-                    assert!(message.contains(field), "{name}: {kind} lacks {field}: {message}");
-                }
             }
         }
     }

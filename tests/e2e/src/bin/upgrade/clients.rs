@@ -1,6 +1,7 @@
 //! The clients during one step: on the LAN for Layer 2, and behind the router for BGP.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -9,7 +10,8 @@ use ironlb_e2e::cluster::{CLIENT, TestCluster};
 use ironlb_e2e::long_connection::{BusyConnections, LongConnection};
 use ironlb_e2e::namespace::TestNamespace;
 use ironlb_e2e::{owner, web};
-use ironlb_lab::capture::Capture;
+use ironlb_lab::capture::{Capture, Recording};
+use ironlb_lab::netns::NIC;
 use ironlb_lab::probe::{ONE_SYN, Probe, patience};
 use ironlb_lab::{Netns, PATIENCE};
 
@@ -31,8 +33,8 @@ pub(crate) struct Clients {
     new: Vec<Client>,
     open: BusyConnections,
     lan: Capture,
-    /// No node may claim these by ARP. A client would miss that if the other host answers first.
-    unannounced: Vec<Ipv4Addr>,
+    /// No node may claim these by ARP or NDP. A client would miss that if the other host answers first.
+    unannounced: BTreeSet<IpAddr>,
 }
 
 impl Clients {
@@ -41,7 +43,7 @@ impl Clients {
         let cluster = ns.cluster();
         wait_until_answered(ns, services.iter().filter(|service| service.is_announced())).await?;
         let lan = cluster.capture(&format!("lan-{step}"))?;
-        let mut clients = Self { new: Vec::new(), open: BusyConnections::default(), lan, unannounced: Vec::new() };
+        let mut clients = Self { new: Vec::new(), open: BusyConnections::default(), lan, unannounced: BTreeSet::new() };
 
         for service in services {
             let must_be_answered = service.is_announced();
@@ -56,8 +58,8 @@ impl Clients {
 
                 if must_be_answered {
                     (0..OPEN).try_for_each(|_| clients.open.add(LongConnection::open(&host, target)?))?;
-                } else if let IpAddr::V4(vip) = target.ip() {
-                    clients.unannounced.push(vip);
+                } else {
+                    clients.unannounced.insert(target.ip());
                 }
             }
         }
@@ -82,15 +84,34 @@ impl Clients {
         let broken = self.open.broken(PATIENCE).await;
         ensure!(broken.is_empty(), "open connections broke: {broken:?}");
 
-        let recording = self.lan.stop()?;
-        for node in cluster.site.nodes() {
-            let mac = owner::mac_of(node)?;
-            for vip in &self.unannounced {
-                ensure!(!recording.macs_claiming(*vip).contains_key(&mac), "{} claimed {vip} by ARP", node.name());
-            }
-        }
+        check_claims(cluster, &self.lan.stop()?, &self.unannounced).await?;
         Ok(format!("all {answered} requests were answered, and all {} open connections work", self.open.count()))
     }
+}
+
+/// Fails if a node has claimed one of these addresses by ARP in the recording, or answers NDP for it now.
+async fn check_claims(cluster: &TestCluster, recording: &Recording, addresses: &BTreeSet<IpAddr>) -> Result<()> {
+    let mut claims = Vec::new();
+    for address in addresses {
+        match address {
+            IpAddr::V4(v4) => claims.extend(recording.macs_claiming(*v4).keys().map(|mac| (address, mac.to_string()))),
+            IpAddr::V6(v6) => {
+                // ndisc6 fails if no host answers.
+                let command = ["ndisc6", "--multiple", "--quiet", "--retry=1", &v6.to_string(), NIC];
+                let macs = cluster.site.netns(CLIENT).exec(&command).await.unwrap_or_default();
+                claims.extend(macs.lines().map(|mac| (address, mac.to_lowercase())));
+            }
+        }
+    }
+
+    for node in cluster.site.nodes() {
+        let mac = owner::mac_of(node)?.to_string();
+        let of_node: Vec<_> = claims.iter().filter(|(_, claimant)| *claimant == mac).collect();
+        ensure!(of_node.is_empty(), "{} claims {of_node:?}", node.name());
+    }
+    let families: BTreeSet<bool> = claims.iter().map(|(address, _)| address.is_ipv4()).collect();
+    ensure!(families.len() == 2, "the claims of the other host are missing in {claims:?}");
+    Ok(())
 }
 
 /// Waits until the clients get an answer from each address of these Services, many times in a row.
