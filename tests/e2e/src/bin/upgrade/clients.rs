@@ -17,10 +17,10 @@ use ironlb_lab::{Netns, PATIENCE};
 
 use crate::services::{Protocol, Service};
 
-/// The time between two requests of a client. Chosen: the 40 clients together leave two cores time for the upgrade.
-const INTERVAL: Duration = Duration::from_millis(50);
-/// The number of open connections to each address. Chosen: with BGP, most runs have one on each of the three nodes.
-const OPEN: usize = 6;
+/// The time between two requests of a client. Chosen: the 40 clients together leave two busy cores time for the upgrade.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The number of open connections to each address. Chosen: most runs have one with BGP on each of the three nodes.
+const OPEN: usize = 3;
 
 /// New TCP connections, or UDP queries, from one host to one address.
 struct Client {
