@@ -2,28 +2,30 @@
 //!
 //! Each directory of `tests/fixtures/stored` has the output of `kubectl get` from one release.
 
-use std::path::Path;
-
 use ironlb_model::well_known::condition::{ANNOUNCED, ROUTE_RESTRICTIONS};
 use ironlb_model::{Service, ServiceSelection};
 use serde_json::{Value, from_value, to_value};
 
 use super::*;
 
-/// The name and the objects of each release.
-#[expect(clippy::disallowed_methods, reason = "the fixtures are files")]
-fn releases() -> Vec<(String, Vec<Value>)> {
-    let entries = |directory: &Path| std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let items = |file| {
-        let list: Value = serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
-        list["items"].as_array().unwrap().clone()
-    };
+/// Each release, with its files.
+const STORED: [(&str, &[&str]); 2] = [
+    (
+        "fac983ab",
+        &[
+            include_str!("../../../../../tests/fixtures/stored/fac983ab/eips.yaml"),
+            include_str!("../../../../../tests/fixtures/stored/fac983ab/bgpconfs.yaml"),
+            include_str!("../../../../../tests/fixtures/stored/fac983ab/bgppeers.yaml"),
+            include_str!("../../../../../tests/fixtures/stored/fac983ab/services.yaml"),
+        ],
+    ),
+    ("26036c01", &[include_str!("../../../../../tests/fixtures/stored/26036c01/objects.yaml")]),
+];
 
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/stored");
-    let release = |path: std::path::PathBuf| (path.display().to_string(), entries(&path).flat_map(items).collect());
-    let all: Vec<_> = entries(&stored).map(release).collect();
-    assert!(all.len() >= 2, "a release is missing in {}", stored.display());
-    all
+/// The name and the objects of each release.
+fn releases() -> [(&'static str, Vec<Value>); STORED.len()] {
+    let items = |text: &&str| serde_saphyr::from_str::<Value>(text).unwrap()["items"].as_array().unwrap().clone();
+    STORED.map(|(release, files)| (release, files.iter().flat_map(items).collect()))
 }
 
 /// Adds the object as a watch does. Returns the object as the API types of this build would write it.
@@ -119,7 +121,7 @@ fn stored_services_keep_their_addresses_records_and_marks() {
     for (release, objects) in releases() {
         let site = settled([&objects[..]]);
 
-        for (stored, now) in services(&release, &objects, &site) {
+        for (stored, now) in services(release, &objects, &site) {
             let name = format!("{release}: {}", now.id);
             let record = &stored["metadata"]["annotations"]["ironlb.io/allocation"];
             assert_eq!(ironlb_translate::record_text(&now.record), record.as_str().unwrap(), "{name}");
@@ -146,7 +148,7 @@ fn services_that_are_restored_without_a_status_get_their_addresses_and_marks_bac
             restored.reverse();
             let site = settled([&others[..]].into_iter().chain(restored.chunks(1)));
 
-            for (stored, now) in services(&release, &objects, &site) {
+            for (stored, now) in services(release, &objects, &site) {
                 let reason = condition(stored, ANNOUNCED, "reason").unwrap();
                 for marks in now.addresses().map(|address| now.marks(address)) {
                     assert_eq!(marks.is_hidden, reason == "AddressHidden", "{release}: {}", now.id);
