@@ -5,7 +5,7 @@
 # `--platform linux/amd64` or `linux/arm64` chooses the architecture of the nodes. The compiler always runs on the architecture of
 # this machine, so the build needs no emulator. This file uses nothing that needs BuildKit.
 
-ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-bookworm
+ARG RUST_IMAGE=docker.io/library/rust:1.100-slim-bookworm
 # Docker without BuildKit and Podman 4.3 do not set BUILDPLATFORM. With them, on arm64, add `--build-arg MACHINE=linux/arm64`.
 ARG MACHINE=linux/amd64
 
@@ -15,7 +15,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends git
 
 # The tools first, so that a change of the sources does not install them again.
 # cargo-auditable writes the list of all crates into the binary, for scanners.
-RUN cargo install --locked --debug cargo-auditable@0.7.7
+RUN cargo install --locked --debug cargo-auditable@0.7.8
 COPY Cargo.toml ./
 COPY scripts/prerequisites.sh scripts/
 ARG TARGETARCH

@@ -2,7 +2,7 @@
 # auditable.sh ARGUMENTS...: runs `cargo ARGUMENTS`, and writes the list of all crates into each binary (section .dep-v0). Scanners
 # such as Syft, Trivy and `cargo audit bin` read this list. Builds cargo-auditable if it is missing.
 set -euo pipefail
-version=0.7.7
+version=0.7.8
 root=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/tools/cargo-auditable-$version
 if [[ ! -x $root/bin/cargo-auditable ]]; then
     echo "  building cargo-auditable $version (once)"

@@ -3,7 +3,7 @@
 # This takes minutes, so `make check` does not run this script.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-version=0.20.2
+version=0.22.3
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/tools
 export PATH="$tools/bin:$PATH"
 if ! command -v cargo-deny >/dev/null; then

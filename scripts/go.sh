@@ -18,12 +18,12 @@ use_go() {
     export CGO_ENABLED=0 GOFLAGS=-buildvcs=false GOGC=400 GOTOOLCHAIN=local
     ! env -C "$1" go list -m >/dev/null 2>&1 || return 0
     local -A architectures=([x86_64]=amd64 [aarch64]=arm64) sha256=(
-        [amd64]=30c2b1bf7dcc88d3eb0a1364e47ddd9128edb3110a30e8a0ef61cd5856b31de7
-        [arm64]=02b36b6787b3ac767668f630e2998df45a3b1f9ffee08d1bf3ef6487cd658d99
+        [amd64]=4759eb3a2fe575e774414e1d470f4ba6306dabcd41721064d788ef09836a1476
+        [arm64]=925e6c32e83fc4081e5728484cfb43feefb530e39d38ee355a9753dba7d0993e
     )
     local architecture=${architectures[$(uname -m)]}
     # Go's makers publish each release as a module.
-    local release=v0.0.1-go1.26.8.linux-$architecture
+    local release=v0.0.1-go1.27.5.linux-$architecture
     download_module golang.org/toolchain "$release" "${sha256[$architecture]}" "$2"
     mv "$2/golang.org/toolchain@$release" "$2/go"
     chmod -R +x "$2/go/bin" "$2/go/pkg/tool"

@@ -17,8 +17,7 @@ shell)
     ;;
 python)
     need ruff
-    # Debian 12 has Python 3.11.
-    ruff check --quiet --no-cache --target-version py311
+    ruff check --quiet --no-cache
     ;;
 spelling)
     need typos

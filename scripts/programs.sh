@@ -36,8 +36,8 @@ cosign          cosign-3.0.4-ha1ccbab_0.conda             047e710de2ebe65c847d81
 syft            syft-1.44.0-hfc2019e_0.conda              52dd0df33a38f6c4d226431bba6da36e6af9a7ed85d1f30c6909bb307bca5f90 syft
 '
 channel=${CONDA_FORGE:-conda-forge}
-rattler_version=0.30.0
-rattler_sha256=01f325df4a174af9f7ebdc286f2c8dcda71f9719d2c3a96c8d6768aa76714a6d
+rattler_version=0.30.2
+rattler_sha256=6dfcae2273c57529c87c8a54c3a6cf3c4c0dcb152ce5ad1d912837acbaab40ba
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb
 # The lab and tests/apiserver use `default` if IRONLB_LAB_BIN is not set.

@@ -23,6 +23,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       - run: make toolchain check-programs check
       # The default limit for a test program is longer than that of this job. The seed is that of the Makefile.
       - run: PROPTEST_RNG_SEED=1 TEST_TIMEOUT=20m scripts/cargo-test.sh
@@ -40,6 +41,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       - run: make toolchain
       # With the runner's HOME and PATH, root finds the runner's Rust.
       - run: sudo env "HOME=$HOME" "PATH=$PATH" IRONLB_REQUIRE_SITE=1 make test-all "SHARD=$((INDEX + 1))/$TOTAL"

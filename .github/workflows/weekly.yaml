@@ -59,6 +59,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       - run: make toolchain
       # Each run has a new seed, and prints it. With the runner's HOME and PATH, root finds the runner's Rust.
       - run: sudo env "HOME=$HOME" "PATH=$PATH" make chaos MINUTES=30
@@ -83,6 +84,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       - run: make toolchain
       # This kubelet needs a containerd before 2.0, and the runner has Docker's newest one.
       - if: matrix.kubernetes == '1.23'

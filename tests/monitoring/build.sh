@@ -8,7 +8,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$here/../../scripts/go.sh"
 
-operator=(github.com/prometheus-operator/prometheus-operator v0.95.2 1d6ceca448f8e4d9c75c75575137f2a5fd5f2845e5f6967d6a6e6a806bc528bc)
+operator=(github.com/prometheus-operator/prometheus-operator v0.96.0 cc9f8fc653d1931d8187853e3a8c3f9628a765c1f69f2d2472d2128b91e5c46c)
 
 out=$1/monitoring-$(cat "$here"/{go.mod,go.sum,main.go,build.sh} | sha256sum | cut -c1-16)
 work=$1/.new

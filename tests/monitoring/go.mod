@@ -1,5 +1,5 @@
 module ironlb.io/check-dashboard
 
-go 1.21.0
+go 1.27.0
 
 require github.com/grafana/grafana-foundation-sdk/go v0.0.22

@@ -156,7 +156,7 @@ pub(crate) fn remember_services(vips: &[Vip<'_>], view: &LocalView, memory: &mut
 
 /// A Service that is created again with the same name gets another hash.
 fn identity_hash(service: &Service) -> u64 {
-    let name = service.id.namespace.as_str().bytes().chain([b'/']).chain(service.id.name.bytes());
+    let name = service.id.namespace.as_str().bytes().chain(*b"/").chain(service.id.name.bytes());
     seeded_fnv(service.created.0.cast_unsigned(), name)
 }
 

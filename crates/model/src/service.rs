@@ -26,7 +26,7 @@ use crate::{
 /// A list that mostly has one element, and then needs no memory on the heap.
 ///
 /// A decision on 10,000 Services spends most of its time waiting for memory.
-pub type ShortVec<T> = smallvec::SmallVec<[T; 1]>;
+pub type ShortVec<T> = smallvec::SmallVec<T, 1>;
 
 /// Speakers read this many ports of a Service. They compare ports in the thread that sends hellos, and a Service may
 /// have 20,000. If two Services have only a later port in common, their vip is announced for both, and the controller

@@ -69,7 +69,7 @@ pub(crate) enum SetKind {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Element {
-    pub(crate) key: SmallVec<[u8; 16]>,
+    pub(crate) key: SmallVec<u8, 16>,
     pub(crate) value: Option<Value>,
 }
 
@@ -96,7 +96,7 @@ impl Element {
     pub(crate) fn of(parts: &[&[u8]]) -> Self {
         let mut key = SmallVec::new();
         for part in parts {
-            key.extend_from_slice(part);
+            key.extend(*part);
             key.resize(key.len().next_multiple_of(4), 0);
         }
         Self { key, value: None }

@@ -10,12 +10,14 @@
 //! enough: the file is for a restart without the API server, and no upgrade happens without one.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io::{self, Write};
 use std::sync::Arc;
 
 use ironlb_announce::FullSnapshot;
 use ironlb_model::{Password, Settings, Timestamp, fnv, seeded_fnv};
-use postcard::ser_flavors::{Flavor, Size};
+use postcard::SerializerError;
+use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
@@ -111,7 +113,7 @@ impl KeptSnapshot {
     /// Fails if the directory is missing, full or read-only. The file then still has an older snapshot. Also fails if
     /// the snapshot is too large, and then removes the file.
     pub(crate) fn save(&self, directory: &StateDirectory, commit: &str, now: Timestamp) -> io::Result<()> {
-        let size = postcard::serialize_with_flavor(self, Size::default()).map_err(io::Error::other)?;
+        let size = postcard::serialized_size(self).map_err(io::Error::other)?;
         if size > MAX_MIB << 20 {
             // An old or partial snapshot would make the next speaker announce the wrong addresses.
             directory.remove(SNAPSHOT)?;
@@ -144,10 +146,11 @@ impl KeptSnapshot {
 }
 
 fn write_record(content: &impl Serialize, out: &mut impl Write) -> io::Result<()> {
-    let mut failure = None;
-    let summing = Summing { out: &mut *out, sum: fnv([]), failure: &mut failure };
-    let sum = postcard::serialize_with_flavor(content, summing)
-        .map_err(|error| failure.unwrap_or_else(|| io::Error::other(error)))?;
+    let summing = Summing { out: &mut *out, sum: fnv([]) };
+    let sum = postcard::serialize_with_flavor(content, summing).map_err(|error| match error {
+        SerializerError::PushError(cause) => cause,
+        other => io::Error::other(other),
+    })?;
     out.write_all(&sum.to_le_bytes())
 }
 
@@ -164,23 +167,20 @@ fn take_record<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Option<T> {
 struct Summing<'w, W> {
     out: &'w mut W,
     sum: u64,
-    /// The errors of `postcard` cannot contain a cause.
-    failure: &'w mut Option<io::Error>,
 }
 
 /// Byte by byte, because most values have one or two bytes, and musl's `memcpy` is slow for those.
 impl<W: Write> Flavor for Summing<'_, W> {
     type Output = u64;
+    type PushError = io::Error;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> io::Result<()> {
         self.sum = seeded_fnv(self.sum ^ fnv([]), [byte]);
-        self.out.write_all(&[byte]).map_err(|error| {
-            *self.failure = Some(error);
-            postcard::Error::SerializeBufferFull
-        })
+        self.out.write_all(&[byte])
     }
 
-    fn finalize(self) -> postcard::Result<u64> {
+    fn finalize(self) -> Result<u64, Infallible> {
         Ok(self.sum)
     }
 }

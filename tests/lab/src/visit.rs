@@ -99,7 +99,6 @@ pub fn on_host(host: &str, arguments: &[String]) -> Result<ExitCode> {
 }
 
 /// The exit code that a shell would return.
-#[must_use]
 pub fn exit_code(status: ExitStatus) -> ExitCode {
     let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
     ExitCode::from(u8::try_from(code).unwrap_or(1))

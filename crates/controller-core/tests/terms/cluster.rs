@@ -125,14 +125,11 @@ impl Cluster {
         for name in NAMES {
             add(format!("the user creates or deletes {name}"), &|cluster| Ok(cluster.edit(name)));
         }
-        for which in 0..self.late_writes.len() {
-            add(
-                format!("the server carries out a given-up write: {:?}", self.late_writes[which].patch.id),
-                &|cluster| {
-                    let late_write = cluster.late_writes.remove(which);
-                    cluster.carry_out(&late_write.patch, late_write.made).map(|_| true)
-                },
-            );
+        for (which, write) in self.late_writes.iter().enumerate() {
+            add(format!("the server carries out a given-up write: {:?}", write.patch.id), &|cluster| {
+                let late_write = cluster.late_writes.remove(which);
+                cluster.carry_out(&late_write.patch, late_write.made).map(|_| true)
+            });
         }
         let Some(leader) = &self.leader else {
             add("a term begins".to_owned(), &|cluster| Ok(cluster.begin(false)));
@@ -143,8 +140,8 @@ impl Cluster {
         add("the leader lists again".to_owned(), &|cluster| Ok(cluster.list()));
         add("the term expires".to_owned(), &|cluster| Ok(cluster.end()));
         add("the leader releases its Lease, and another term begins".to_owned(), &|cluster| Ok(cluster.hand_over()));
-        for which in 0..leader.requests.len() {
-            let id = leader.requests[which].patch.id.clone();
+        for (which, request) in leader.requests.iter().enumerate() {
+            let id = &request.patch.id;
             add(format!("the write of {id} reaches the server"), &|cluster| cluster.reach(which));
             add(format!("the answer on {id} arrives"), &|cluster| Ok(cluster.answer(which)));
             add(format!("the leader gives up on {id}"), &|cluster| Ok(cluster.give_up(which)));

@@ -58,7 +58,7 @@ fn parse(url: &str, setting: &'static str, server: &Uri) -> Result<Intercept, Co
         None => format!("{scheme}://{rest}"),
     };
 
-    match Matcher::builder().all(url).build().intercept(server) {
+    match Matcher::builder().all(url).build_lossy().intercept(server) {
         Some(proxy) if matches!(proxy.uri().scheme_str(), Some("http" | "https" | "socks5" | "socks5h")) => Ok(proxy),
         _ => Err(ConnectError::Proxy { setting }),
     }

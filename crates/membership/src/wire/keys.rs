@@ -112,7 +112,7 @@ impl Keys {
         let is_valid = |key: &Key| {
             let hmac = key.hmac.clone().chain_update(message);
             // The comparison takes constant time.
-            macs.chunks_exact(MAC_LENGTH).any(|mac| hmac.clone().verify_truncated_left(mac).is_ok())
+            macs.as_chunks::<MAC_LENGTH>().0.iter().any(|mac| hmac.clone().verify_truncated_left(mac).is_ok())
         };
         self.used.iter().any(is_valid).then_some(message)
     }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::{Endpoints, IpFamily, NodeName};
 
@@ -47,11 +47,11 @@ impl<'a> NodeIndex<'a> {
 /// A set of nodes by their index among the candidates. All sets of one election have the same size, so equal sets
 /// compare equal.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct NodeSet(SmallVec<[u64; 2]>);
+pub struct NodeSet(SmallVec<u64, 2>);
 
 impl NodeSet {
     pub fn none(size: usize) -> Self {
-        Self(smallvec![0; size.div_ceil(64)])
+        Self(std::iter::repeat_n(0, size.div_ceil(64)).collect())
     }
 
     pub fn filtered(size: usize, which: impl Fn(usize) -> bool) -> Self {

@@ -109,7 +109,7 @@ impl Endpoints {
             .filter(|family| endpoints.iter().any(|endpoint| endpoint.ready && endpoint.family == *family))
             .collect();
         let mut all = Self { endpoints, ready, ..Self::default() };
-        all.usable = ShortVec::from_slice(&all.index(|endpoint| all.is_usable(endpoint)));
+        all.usable = all.index(|endpoint| all.is_usable(endpoint)).as_slice().into();
         all.replaced = all.index(|endpoint| all.is_replaced(endpoint)).into();
         all
     }

@@ -117,7 +117,7 @@ fn views_agree(
         let silent = announced
             .filter(|shown| is_assigned && shown.status != ConditionStatus::True)
             .map(|shown| shown.reason.as_str());
-        let wanted = (Some(assigned.reason.as_str()).filter(|_| !is_assigned), silent);
+        let wanted = ((!is_assigned).then_some(assigned.reason.as_str()), silent);
         check((listed("withoutAddress"), listed("notAnnounced")) == wanted, || format!("status {id}: {status}"))?;
 
         let counts = if is_assigned { &metrics.assigned } else { &metrics.waiting };

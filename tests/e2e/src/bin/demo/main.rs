@@ -322,7 +322,7 @@ async fn fail_over(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr,
     kubectl(console, cluster, &["get", "speakers", "-o", "wide"]).await?;
     // After an outage of the API server, Kubernetes may declare all pods unready for a moment. Then the vip gets a new
     // owner.
-    power_back(console, cluster, vip, cut.from, Some(cut.to).filter(|_| !is_api_down)).await
+    power_back(console, cluster, vip, cut.from, (!is_api_down).then_some(cut.to)).await
 }
 
 async fn power_back(
