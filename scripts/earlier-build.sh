@@ -12,6 +12,8 @@ if [[ ! -f $directory/ironlb.tar ]]; then
     mkdir -p "$directory"
     # All commits share one target directory, and cargo compares only the times of the sources. So the files get the current time.
     git archive "$commit" | tar --extract --touch --directory "$directory"
+    # The image must run in the lab of this clone, so this clone's scripts write it.
+    cp scripts/images.sh scripts/oci-image.py "$directory/scripts/"
     CARGO_TARGET_DIR=$cache/target "$directory/scripts/images.sh" dev "$directory" ironlb >&2
 fi
 echo "$directory"

@@ -72,6 +72,14 @@ $cargo build --locked --profile "$profile" "${targets[@]}" "${packages[@]}"
 level=1
 [[ $profile != release ]] || level=9
 
+# libraries BINARY: prints FILE=PATH_IN_IMAGE for the loader and each shared library. An image has no ld.so.cache, so the loader
+# would not find a library in the directory of a compiler that is installed elsewhere. It always searches that of the C library.
+libraries() {
+    local libc
+    libc=$(ldd "$1" | awk '$1 ~ /^libc\.so/ { print $3 }')
+    ldd "$1" | awk -v directory="${libc%/*}" '$1 ~ /^\// { print $1 "=" $1; next } $2 == "=>" { print $3 "=" directory "/" $1 }'
+}
+
 pack() {
     local name=$1 reference=$2 binary=$3
     shift 3
@@ -79,7 +87,7 @@ pack() {
     if [[ $profile == dev ]]; then
         # Each node of the lab unpacks the image, and its symbols are a large part of the binary.
         strip -o "$directory/.stripped" "${binaries[0]}"
-        mapfile -t binaries < <(echo "$directory/.stripped=/usr/local/bin/$binary" && ldd "$directory/.stripped" | grep -o '/[^ ]*' | sed 's/.*/&=&/')
+        mapfile -t binaries < <(echo "$directory/.stripped=/usr/local/bin/$binary" && libraries "$directory/.stripped")
     fi
     # Write a temporary file first, so that no other program reads an incomplete archive.
     scripts/oci-image.py --level "$level" "$directory/.$name.tar.new" "$reference" "${binaries[@]}" "$@"
