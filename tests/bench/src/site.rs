@@ -219,13 +219,15 @@ impl Site {
     }
 }
 
-/// The program in `IRONLB_BINARY`, or else the one that `make lab-images` has built beside this test.
+/// The program in `IRONLB_BINARY`, or else the one that `make lab-images` has built in a directory above this test.
 fn binary() -> Result<PathBuf> {
     if let Some(binary) = std::env::var_os("IRONLB_BINARY") {
         return Ok(binary.into());
     }
     let test = std::env::current_exe()?;
-    Ok(test.ancestors().nth(2).context("the directory of the build")?.join("ironlb"))
+    // How deep a test program lies in the target directory is Cargo's own choice.
+    let built = test.ancestors().map(|directory| directory.join("ironlb")).find(|path| path.is_file());
+    built.with_context(|| format!("no directory above {} has the program ironlb; run make lab-images", test.display()))
 }
 
 /// A Ready Node. The API server keeps the status of a new Node.
