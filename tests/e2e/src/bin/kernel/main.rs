@@ -188,6 +188,7 @@ async fn connections(ns: &TestNamespace<'_>) -> Result<()> {
 /// interface.
 async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Result<()> {
     connect(guest, Some(fail_over_mac)).await?;
+    wait_until_guest_follows_api(ns).await?;
     move_to_guest(ns).await?;
     // The client's kernel may have removed unused neighbor entries, and an announcement creates none.
     clients_are_served(ns).await?;
@@ -428,12 +429,29 @@ async fn move_to_guest(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["annotate", "node", "n1", &format!("{}-", annotation::DRAIN)]).await.map(drop)
 }
 
+/// A guest that was off the network for 10 s gives vips away until its watches work again, and its Speaker still lists
+/// them. If it reports the result of a drain, both have ended.
+async fn wait_until_guest_follows_api(ns: &TestNamespace<'_>) -> Result<()> {
+    ns.kubectl(&["annotate", "node", "n2", &format!("{}=true", annotation::DRAIN)]).await?;
+    wait_for(PATIENCE, "the guest to report that it has left the vips", || async {
+        let owned = owned_by(ns, "n2").await?;
+        Ok(VIPS.iter().all(|vip| !owned.contains(&vip.to_string())).then_some(()))
+    })
+    .await?;
+    ns.kubectl(&["annotate", "node", "n2", &format!("{}-", annotation::DRAIN)]).await.map(drop)
+}
+
+/// The vips that the Speaker of this node lists.
+async fn owned_by(ns: &TestNamespace<'_>, node: &str) -> Result<BTreeSet<String>> {
+    let status = owner::speakers(ns.cluster()).await?.remove(node);
+    let owned = status.and_then(|status| status.layer2?.owned).unwrap_or_default();
+    Ok(owned.into_iter().map(|owned| owned.vip).collect())
+}
+
 /// Waits until the Speaker of this node lists the vips.
 async fn wait_until_owned(ns: &TestNamespace<'_>, node: &str, vips: [IpAddr; 2]) -> Result<()> {
     wait_for(PATIENCE, &format!("{node} to own {vips:?}"), || async {
-        let status = owner::speakers(ns.cluster()).await?.remove(node);
-        let owned = status.and_then(|status| status.layer2?.owned).unwrap_or_default();
-        let owned: BTreeSet<String> = owned.into_iter().map(|owned| owned.vip).collect();
+        let owned = owned_by(ns, node).await?;
         Ok(vips.iter().all(|vip| owned.contains(&vip.to_string())).then_some(()))
     })
     .await
