@@ -73,7 +73,7 @@ level=1
 [[ $profile != release ]] || level=9
 
 # libraries BINARY: prints FILE=PATH_IN_IMAGE for the loader and each shared library. An image has no ld.so.cache, so the loader
-# would not find a library in the directory of a compiler that is installed elsewhere. It always searches that of the C library.
+# searches only its default directories. Each library therefore goes into the directory of libc, also one from a GCC in /opt.
 libraries() {
     local libc
     libc=$(ldd "$1" | awk '$1 ~ /^libc\.so/ { print $3 }')

@@ -225,7 +225,7 @@ fn binary() -> Result<PathBuf> {
         return Ok(binary.into());
     }
     let test = std::env::current_exe()?;
-    // How deep a test program lies in the target directory is Cargo's own choice.
+    // Cargo does not guarantee the path of a test program in the target directory.
     let built = test.ancestors().map(|directory| directory.join("ironlb")).find(|path| path.is_file());
     built.with_context(|| format!("no directory above {} has the program ironlb; run make lab-images", test.display()))
 }

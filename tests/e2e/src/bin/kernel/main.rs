@@ -429,8 +429,8 @@ async fn move_to_guest(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["annotate", "node", "n1", &format!("{}-", annotation::DRAIN)]).await.map(drop)
 }
 
-/// A guest that was off the network for 10 s gives vips away until its watches work again, and its Speaker still lists
-/// them. If it reports the result of a drain, both have ended.
+/// After 10 s without a network, the guest gives vips away until its watches work again, and its Speaker is out of
+/// date. So this function drains the guest, and waits until its Speaker shows the result.
 async fn wait_until_guest_follows_api(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["annotate", "node", "n2", &format!("{}=true", annotation::DRAIN)]).await?;
     wait_for(PATIENCE, "the guest to report that it has left the vips", || async {
