@@ -24,8 +24,8 @@ const COUNT: &str = "--count";
 
 struct Case {
     what: String,
-    /// Millions of instructions. Each limit is up to a fifth above the count with Rust 1.95 on amd64, because another
-    /// compiler or C library changes the count a little.
+    /// Millions of instructions. Each limit is up to a quarter above the count with Rust 1.100 on amd64, because
+    /// another compiler or C library changes the count a little.
     limit: u64,
     decide: Box<dyn FnMut() -> usize>,
 }
