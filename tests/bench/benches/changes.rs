@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const SMALL_CHANGES: [(Change, &str); 2] =
     [(Change::InternalPod, "a pod of a ClusterIP Service"), (Change::RolloutStep, "a step of a rollout")];
 
-/// The limit of the ratio between a small change and a moved address. Measured: up to 0.07. With a decision about all
+/// The limit of the ratio between a small change and a moved address. Measured: up to 0.08. With a decision about all
 /// Services, it would be near 1.
 const RATIO_LIMIT: f64 = 0.25;
 
