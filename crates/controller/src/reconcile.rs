@@ -24,9 +24,8 @@ use crate::log::log;
 use crate::metrics::ControllerMetrics;
 use crate::pace::DecisionPace;
 
-/// The number of writes in flight at the same time. Measured with a loop: an API server with two cores carries out
-/// about 400 writes in a second, with 8 in flight and also with 64. A larger API server can use more. With few writes
-/// in flight, one slow answer delays the others.
+/// The number of writes in flight at the same time. An API server with two cores is as fast with 8 as with 64, but a
+/// larger one can use more. With few writes in flight, one slow answer delays the others.
 const WRITES_AT_ONCE: usize = 32;
 
 /// Changes within this time lead to one round. Chosen: a list of 10,000 objects makes a few rounds, and no user notices
