@@ -54,7 +54,7 @@ if ((EUID == 0)); then
         figure "$protocol answers at 1,000/s, p99 with every core busy" "$(field vip_p99_us)" us
     done <<<$'ARP 4\nNDP 6'
     answer=$(example cost </dev/null | tee >(cat >&2) | tail -n 1)
-    # With all five tables, also the optional return path. The limit is at least twice the usual loss, which varies between runs.
+    # The rules include the optional return path. The result varies between runs, so the limit is about twice its highest usual value.
     row 'nftables rules for 10,000 addresses, loss of the connection rate' "$(field rate_loss)" % 30
     row 'a stray ACK in a ring of three nodes, CPU time against no rules' "$(field ack_ratio)" x 3
     # BGP and BFD, compared with Debian's BIRD and GoBGP.

@@ -24,8 +24,8 @@ use crate::log::log;
 use crate::metrics::ControllerMetrics;
 use crate::pace::DecisionPace;
 
-/// The number of writes in flight at the same time. An API server with two cores is as fast with 8 as with 64, but a
-/// larger one can use more. With few writes in flight, one slow answer delays the others.
+/// The number of writes in flight at the same time. More than 8 do not make an API server with two cores faster, but
+/// they can help with a larger server. With few writes in flight, one slow answer delays the others.
 const WRITES_AT_ONCE: usize = 32;
 
 /// Changes within this time lead to one round. Chosen: a list of 10,000 objects makes a few rounds, and no user notices
