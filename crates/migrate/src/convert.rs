@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use ironlb_model::well_known::{BGP_CONF_NAME, LOAD_BALANCER_CLASS, USUAL_NAMESPACES};
+use ironlb_diagnose::named;
+use ironlb_model::well_known::{BGP_CONF_NAME, LOAD_BALANCER_CLASS, USUAL_NAMESPACES, annotation};
 use ironlb_model::{Eip, IpFamily, Issue, IssueReason, Service, TrafficPolicy};
 use serde_json::{Value, json};
 
@@ -366,7 +367,8 @@ fn convert_pools(
     let mut written = Vec::new();
     let mut earlier: Vec<Eip> = Vec::new();
     // A pool without addresses has an error already.
-    for pool in pools.iter().filter(|pool| !pool.addresses.is_empty()) {
+    let pools = pools.iter().filter(|pool| !pool.addresses.is_empty());
+    for pool in pools.clone() {
         let mut object = object("Eip", &pool.name, pools::eip(pool, &around));
         let eip = validate(&object, &pool.spec, ironlb_translate::eip).unwrap_or_default();
         // If the Services were not read, any address may be shared.
@@ -388,7 +390,35 @@ fn convert_pools(
         earlier.push(eip);
         written.push(object);
     }
+    for (pool, eip) in pools.zip(&earlier).filter(|(_, eip)| eip.auto_assign && eip.enforce_selectors.is_some()) {
+        report_pools_for_all(pool, eip, &earlier);
+    }
     written
+}
+
+/// An `eip` with selectors rules out the Eips without selectors, whatever their priority. MetalLB tries both kinds.
+fn report_pools_for_all(pool: &Pool<'_>, eip: &Eip, eips: &[Eip]) {
+    let for_all = eips.iter().filter(|other| other.auto_assign && !other.disabled && other.enforce_selectors.is_none());
+    // MetalLB promises no order for equal priorities.
+    let (before, after): (Vec<_>, Vec<_>) = for_all.partition(|other| other.priority <= eip.priority);
+
+    let field = pool.spec.get("serviceAllocation");
+    if !before.is_empty() {
+        field.report_loss(&format!(
+            "MetalLB can prefer {} to this pool, but ironlb gives the selected Services no address of an Eip without \
+             selectors: if they should use this Eip only on request, set its `autoAssign: false`",
+            named(before.iter().map(|other| &other.name))
+        ));
+    }
+    if !after.is_empty() {
+        field.report_loss(&format!(
+            "MetalLB continues with {} if this pool is full or lacks an IP family, but ironlb gives the selected \
+             Services no address of an Eip without selectors: give this Eip enough addresses of each family, or name \
+             another Eip in a Service's annotation {}",
+            named(after.iter().map(|other| &other.name)),
+            annotation::EIP
+        ));
+    }
 }
 
 fn report_overlap(pool: &Pool<'_>, other: &Eip) {

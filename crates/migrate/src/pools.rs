@@ -246,12 +246,6 @@ fn set_priority(eip: &mut Value, pool: &Pool<'_>, pools: &[Pool<'_>]) {
         None => last + 2,
     };
     eip["priority"] = priority.into();
-
-    // If its own pools are full, MetalLB gives a Service an address of a pool for all. ironlb does so only among Eips
-    // with selectors.
-    if eip["enforceSelectors"].is_null() {
-        eip["serviceSelector"] = json!({});
-    }
 }
 
 /// An Eip has a list of names and one set of labels. Other selectors become the names that they select today.

@@ -339,12 +339,12 @@ fn restrictions_of_a_pool_also_hold_for_requests() {
     let table: &[(&str, String, &[&str])] = &[
         ("autoAssign: true, avoidBuggyIPs: false", String::new(), &[]),
         ("autoAssign: false, avoidBuggyIPs: true", "autoAssign: false, avoidBuggyIPs: true".into(), &[]),
-        ("serviceAllocation: {priority: 5}", "priority: 5, serviceSelector: {}".into(), &[]),
-        (
-            "serviceAllocation: {namespaces: [a], namespaceSelectors: [{}]}",
-            "priority: 1, serviceSelector: {}".into(),
-            &[],
-        ),
+        ("serviceAllocation: {priority: 5}", "priority: 5".into(), &[]),
+        ("serviceAllocation: {}", "priority: 1".into(), &[]),
+        ("serviceAllocation: {serviceSelectors: [{}]}", "priority: 1".into(), &[]),
+        ("serviceAllocation: {serviceSelectors: [matchLabels: {a: x}, matchLabels: {}]}", "priority: 1".into(), &[]),
+        ("serviceAllocation: {namespaces: [a], serviceSelectors: [{}]}", format!("{BOUND}, namespaces: [a]"), &[]),
+        ("serviceAllocation: {namespaces: [a], namespaceSelectors: [{}]}", "priority: 1".into(), &[]),
         (
             "serviceAllocation: {namespaces: [a], namespaceSelectors: [{matchLabels: {t: x}}], serviceSelectors: [{matchLabels: {s: z}}]}",
             format!(
@@ -364,7 +364,7 @@ fn restrictions_of_a_pool_also_hold_for_requests() {
         ),
         (
             "serviceAllocation: {namespaceSelectors: [{matchExpressions: [{key: z, operator: Exists}]}]}",
-            "disable: true, priority: 1, serviceSelector: {}".into(),
+            "disable: true, priority: 1".into(),
             &["does not allocate"],
         ),
         (
@@ -387,6 +387,45 @@ fn restrictions_of_a_pool_also_hold_for_requests() {
         let wanted = format!("{{address: '10.0.0.1-10.0.0.9,fd00::/120', protocol: layer2, {fields}}}");
         assert_eq!(spec(&converted, "Eip", "p"), parsed(&wanted), "{given}");
         assert_notes(given, &converted, Level::Loss, losses);
+    }
+}
+
+#[test]
+fn each_pool_that_only_metallb_would_choose_is_named() {
+    const BOUND: &str = "serviceAllocation: {namespaces: [a], priority: 5}";
+    const BY_LABEL: &str = "serviceAllocation: {serviceSelectors: [matchLabels: {a: x}]}";
+    const FIRST: &str = "serviceAllocation: {priority: 1}";
+    const CONTINUES: &str = "p0 spec.serviceAllocation: MetalLB continues with p1 if";
+    const PREFERS: &str = "p0 spec.serviceAllocation: MetalLB can prefer p1 to";
+    let table: &[(&str, &[&str], &[&str])] = &[
+        ("no selectors", &[FIRST, "serviceAllocation: {}", ""], &[]),
+        ("only selectors", &[BOUND, BY_LABEL], &[]),
+        ("the pool for all serves on request", &[BOUND, "autoAssign: false"], &[]),
+        ("the bound pool serves on request", &[&format!("{BOUND}, autoAssign: false"), FIRST, ""], &[]),
+        ("bound by namespace", &[BOUND, ""], &[CONTINUES]),
+        ("bound by label", &[BY_LABEL, ""], &[CONTINUES]),
+        ("two pools for all", &[BOUND, "", ""], &["continues with p1, p2 if"]),
+        ("a later priority", &[BOUND, "serviceAllocation: {priority: 6}"], &[CONTINUES]),
+        ("an empty selector", &[BOUND, "serviceAllocation: {serviceSelectors: [{}]}"], &[CONTINUES]),
+        ("an earlier priority", &[BOUND, FIRST], &[PREFERS]),
+        ("the same priority", &[BOUND, "serviceAllocation: {priority: 5}"], &[PREFERS]),
+        ("any priority precedes none", &[BY_LABEL, "serviceAllocation: {priority: 99}"], &[PREFERS]),
+        ("pools before and after", &[BOUND, FIRST, ""], &[PREFERS, "continues with p2 if"]),
+        (
+            "a pool that waits for its namespaces is not for all",
+            &[BOUND, "serviceAllocation: {namespaceSelectors: [matchExpressions: [{key: z, operator: Exists}]]}"],
+            &["does not allocate"],
+        ),
+    ];
+
+    for (row, specs, losses) in table {
+        let line = |(number, spec)| format!("IPAddressPool p{number} {{addresses: [10.0.{number}.0/24], {spec}}}");
+        let lines: Vec<String> = specs.iter().enumerate().map(line).collect();
+
+        let converted = of_lines(&lines.iter().map(String::as_str).collect::<Vec<_>>());
+
+        assert_notes(row, &converted, Level::Loss, losses);
+        assert!(converted.objects.iter().all(|eip| eip["spec"]["serviceSelector"] != json!({})), "{row}");
     }
 }
 

@@ -50,20 +50,22 @@ fn assert_rows(name: &str, rows: &[Row], wanted: &[&str]) {
 }
 
 #[test]
-fn new_services_get_addresses_in_the_order_of_metallb() {
+fn new_services_follow_the_order_of_metallb_but_never_leave_their_bound_pools() {
     let pools = [
         "IPAddressPool a-for-all {addresses: [10.0.3.1-10.0.3.2]}",
         "IPAddressPool b-without-priority {addresses: [10.0.2.1/32], serviceAllocation: {namespaces: [t]}}",
         "IPAddressPool c-first {addresses: [10.0.1.1/32], serviceAllocation: {namespaces: [t], priority: 50}}",
         "IPAddressPool d-on-request {addresses: [10.0.4.1/32], autoAssign: false, serviceAllocation: {namespaces: [t]}}",
+        "IPAddressPool e-empty-allocation {addresses: [10.0.5.1/32], serviceAllocation: {}}",
+        "IPAddressPool f-only-priority {addresses: [10.0.6.1/32], serviceAllocation: {priority: 60}}",
     ];
-    let services = ["t/a 1 - -", "t/b 1 - -", "t/c 1 - -", "u/a 1 - -", "u/b 1 - -", "u/c 1 - 10.0.4.1"];
+    let services = ["t/a 1 - -", "t/b 1 - -", "t/c 1 - -", "u/a 1 - -", "u/b 1 - -", "u/c 1 - -", "u/d 1 - 10.0.4.1"];
 
     let plan = plan(&snapshot(&pools, &[], &services), &Overlay::default());
 
     let got: Vec<String> =
         plan.services.iter().map(|one| one.verdict.addresses().map(|a| a.to_string()).collect()).collect();
-    assert_eq!(got, ["10.0.1.1", "10.0.2.1", "10.0.3.1", "10.0.3.2", "", ""]);
+    assert_eq!(got, ["10.0.1.1", "10.0.2.1", "", "10.0.6.1", "10.0.5.1", "10.0.3.1", ""]);
 }
 
 #[test]
