@@ -40,6 +40,7 @@ pub(crate) struct Bgp<'a> {
     /// The prefix lengths for IPv4 and IPv6, if they are not those of one address.
     lengths: [Option<u32>; 2],
     local_pref: Option<u32>,
+    prepend: Option<u32>,
     communities: BTreeSet<String>,
 }
 
@@ -163,6 +164,7 @@ impl<'a> Bgp<'a> {
             peers: spec.get("peers").texts().into_iter().collect(),
             lengths: [length_v4, length_v6],
             local_pref: spec.get("localPref").number(),
+            prepend: spec.get("asPathPrepend").number(),
             communities: communities.iter().filter_map(|item| read_community(item, aliases)).collect(),
         }
     }
@@ -500,7 +502,7 @@ fn routes(pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
     }
 }
 
-/// Merges advertisements that differ only in their attributes, or only in their peers.
+/// Merges advertisements that differ only in their communities and local preference, or only in their peers.
 fn merge_advertisements<'a>(advertisements: &[Bgp<'a>]) -> Vec<Bgp<'a>> {
     let mut merged: Vec<Bgp<'a>> = Vec::new();
     for next in advertisements {
@@ -521,15 +523,16 @@ fn merge_advertisements<'a>(advertisements: &[Bgp<'a>]) -> Vec<Bgp<'a>> {
 
 fn fit_one_entry(one: &Bgp<'_>, other: &Bgp<'_>) -> bool {
     let has_same_attributes = one.communities == other.communities && one.local_pref == other.local_pref;
-    one.lengths == other.lengths && (one.peers == other.peers || has_same_attributes)
+    one.lengths == other.lengths && one.prepend == other.prepend && (one.peers == other.peers || has_same_attributes)
 }
 
 fn entry(advertisement: &Bgp<'_>) -> Value {
-    let Bgp { lengths, local_pref, communities, peers, .. } = advertisement;
+    let Bgp { lengths, local_pref, prepend, communities, peers, .. } = advertisement;
     json!({
         "aggregationLength": lengths[0],
         "aggregationLengthV6": lengths[1],
         "localPref": local_pref,
+        "asPathPrepend": prepend,
         "communities": unless_empty(communities.iter().filter(|one| !one.starts_with("large:")).cloned()),
         "largeCommunities": unless_empty(communities.iter().filter_map(|one| one.strip_prefix("large:"))),
         "peers": unless_empty(peers.iter().cloned()),
@@ -556,16 +559,18 @@ fn report_routes_of_other_nodes(pool: &Pool<'_>, advertisement: &Bgp<'_>) {
             with_same_routes.into_iter().filter(|one| has_attributes_of(one, other)).collect();
         if !reach_peers_of(&with_same_attributes, other) {
             advertisement.spec.get("nodeSelectors").report_loss(&format!(
-                "{start}, so the routes of these nodes also get the communities of {name}, and may get its localPref"
+                "{start}, so the routes of these nodes also get the communities of {name}, and may get its localPref \
+                 and asPathPrepend: give these nodes their own BgpPeers, and list the peers in each advertisement"
             ));
         }
     }
 }
 
-/// True if `other` adds no community and no local preference to the routes of `one`.
+/// True if `other` adds no community, local preference or prepending to the routes of `one`.
 fn has_attributes_of(one: &Bgp<'_>, other: &Bgp<'_>) -> bool {
     one.communities.is_superset(&other.communities)
         && (other.local_pref.is_none() || one.local_pref == other.local_pref)
+        && (other.prepend.is_none() || one.prepend == other.prepend)
 }
 
 /// True if these advertisements together have all peers of the other one.

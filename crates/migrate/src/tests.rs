@@ -216,6 +216,40 @@ fn advertisements_become_fields_of_the_eip() {
             &[],
         ),
         (
+            "a prepended AS path",
+            &["BGPAdvertisement b {asPathPrepend: 10}"],
+            "protocol: bgp, bgp: {asPathPrepend: 10}",
+            &[],
+        ),
+        (
+            "one asPathPrepend for both peers",
+            &["BGPAdvertisement b {peers: [r], asPathPrepend: 2}", "BGPAdvertisement c {peers: [s], asPathPrepend: 2}"],
+            "protocol: bgp, bgp: {peers: [r, s], asPathPrepend: 2}",
+            &[],
+        ),
+        (
+            "asPathPrepend differs by peer",
+            &["BGPAdvertisement b {peers: [r], asPathPrepend: 1}", "BGPAdvertisement c {peers: [s], asPathPrepend: 2}"],
+            "protocol: bgp, bgp: {advertisements: [{peers: [r], asPathPrepend: 1}, {peers: [s], asPathPrepend: 2}]}",
+            &[],
+        ),
+        (
+            "asPathPrepend for one of two peers",
+            &["BGPAdvertisement b {peers: [r]}", "BGPAdvertisement c {peers: [s], asPathPrepend: 2}"],
+            "protocol: bgp, bgp: {advertisements: [{peers: [r]}, {peers: [s], asPathPrepend: 2}]}",
+            &[],
+        ),
+        (
+            "asPathPrepend differs by node",
+            &[
+                "BGPAdvertisement b {asPathPrepend: 1, nodeSelectors: [matchLabels: {a: x}]}",
+                "BGPAdvertisement c {asPathPrepend: 2, nodeSelectors: [matchLabels: {a: z}]}",
+            ],
+            "protocol: bgp, bgp: {advertisements: [{asPathPrepend: 1}, {asPathPrepend: 2}]}, \
+             nodeSelector: {matchExpressions: [{key: a, operator: In, values: [x, z]}]}",
+            &["b spec.nodeSelectors", "c spec.nodeSelectors"],
+        ),
+        (
             "an empty list means all peers",
             &["BGPAdvertisement b {peers: [r]}", "BGPAdvertisement c {peers: []}"],
             "protocol: bgp",
@@ -284,6 +318,8 @@ fn a_merge_of_advertisements_names_each_change() {
         ("some nodes have an aggregate", "BGP", &["", "aggregationLength: 24, X"], &["routes of a1"]),
         ("some nodes have a community", "BGP", &["X", "communities: ['1:1'], Z"], &["a0 spec.nodeSelectors"]),
         ("some nodes have a preference", "BGP", &["localPref: 7, X", "Z"], &["a1 spec.nodeSelectors"]),
+        ("some nodes prepend", "BGP", &["asPathPrepend: 2, X", "Z"], &["localPref and asPathPrepend"]),
+        ("all nodes prepend equally", "BGP", &["asPathPrepend: 2, X", "asPathPrepend: 2, Z"], &[]),
         ("all nodes have all peers", "BGP", &["peers: [r], X", ""], &[]),
     ];
 
@@ -296,6 +332,15 @@ fn a_merge_of_advertisements_names_each_change() {
         let lines: Vec<&str> = lines.iter().map(String::as_str).chain([POOL]).collect();
 
         assert_notes(row, &of_lines(&lines), Level::Loss, losses);
+    }
+}
+
+#[test]
+fn as_path_prepend_that_an_eip_would_refuse_is_an_error() {
+    for count in ["33", "256", "-1", "twice"] {
+        let line = format!("BGPAdvertisement b {{asPathPrepend: {count}}}");
+
+        assert_notes(&line, &of_lines(&[POOL, PEER, &line]), Level::Error, &["asPathPrepend"]);
     }
 }
 
