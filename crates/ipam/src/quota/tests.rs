@@ -169,3 +169,29 @@ fn address_counts_whoever_serves_it() {
         assert_eq!(reasons(&planned(&site), "n/b"), ["QuotaExceeded"], "{holder:?}");
     }
 }
+
+#[test]
+fn address_outside_a_changed_range_counts_and_can_move() {
+    const OLD: &str = "10.9.0.1";
+    const NEW: &str = "10.0.0.5";
+    let other = |id: &str, address: &str| service(id).holds(&[address]).key("k").ports(&[81]);
+    let moving = || service("n/s").holds(&[OLD]).key("k").requested(&[NEW]);
+
+    for (what, limit, services, want) in [
+        ("it counts", 1, vec![other("n/a", OLD), service("n/s")], &[][..]),
+        ("only for its namespace", 1, vec![other("m/a", OLD), service("n/s")], &["10.0.0.1"]),
+        ("a move", 1, vec![moving()], &[NEW]),
+        ("a move above the quota", 1, vec![other("n/a", "10.0.0.1"), moving()], &[NEW]),
+        ("the first of a shared address", 1, vec![other("n/a", OLD), moving()], &[NEW]),
+        ("the last of a shared address", 1, vec![other("n/a", NEW), moving()], &[NEW]),
+        ("beside another move", 2, vec![other("n/a", OLD), other("n/b", "10.0.0.1"), moving()], &[NEW]),
+        ("a shared address does not multiply", 1, vec![other("n/a", OLD), other("n/b", "10.0.0.1"), moving()], &[OLD]),
+    ] {
+        let holders = services.iter().filter(|one| one.has_in_status(ip(OLD))).map(|one| one.id.to_string());
+        let pool = eip("a", "10.0.0.1-10.0.0.9").quota(limit).used(&[(OLD, &Vec::from_iter(holders).join(";"))]);
+
+        let plan = planned(&snapshot(&[pool], &services));
+
+        assert_eq!(vips(&plan, "n/s"), ips(want), "{what}");
+    }
+}
