@@ -1,8 +1,8 @@
 //! What the controller remembers between rounds.
 //!
 //! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader
-//! starts with an empty memory and loses only waits: after failed writes, for a contended status, for the Eip of a
-//! restored Service or of a corrected range. It also does not know the addresses of deleted Services, or those
+//! starts with an empty memory and loses only waits: after failed writes, for a contended status, after a new Eip,
+//! or after the correction of a range. It also does not know the addresses of deleted Services, or those
 //! that have just left a node, or how many addresses a Service has tried after conflicts.
 
 mod retries;
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use ironlb_diagnose::named;
 use ironlb_ipam::{
-    ConflictMemory, CorrectionWaits, DeletedServices, FloatingAddresses, Overlay, Plan, RefusalCause, RestoreWaits,
+    ConflictMemory, CorrectionWaits, DeletedServices, FloatingAddresses, NewEips, Overlay, Plan, RefusalCause,
     TryMemory, exposed_by_take_over,
 };
 use ironlb_model::{
@@ -69,7 +69,7 @@ pub struct Memory {
     pub(crate) several_owners: BTreeMap<IpAddr, Timestamp>,
     /// Events to send.
     events: Vec<Event>,
-    restores: RestoreWaits,
+    new_eips: NewEips,
     deleted: DeletedServices,
     floating: FloatingAddresses,
     corrections: CorrectionWaits,
@@ -97,7 +97,7 @@ impl Memory {
             awaited_reports: BTreeMap::new(),
             several_owners: BTreeMap::new(),
             events: Vec::new(),
-            restores: RestoreWaits::default(),
+            new_eips: NewEips::default(),
             deleted: DeletedServices::default(),
             floating: FloatingAddresses::default(),
             corrections: CorrectionWaits::default(),
@@ -205,7 +205,8 @@ impl Memory {
             contended: contended.map(|(service, _)| (service.id.clone(), service.status_writer.clone())).collect(),
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
             tries: self.tries.observe(snapshot, now),
-            waited: self.restores.observe(snapshot, now),
+            new_eips: self.new_eips.observe(snapshot, now),
+            awaits_namespaces: snapshot.eips.values().any(|eip| !eip.namespace_selector.is_empty()),
             former: self.deleted.observe(snapshot, now),
             deleted: self.deleted.addresses(),
             floating: self.floating.observe(snapshot, now),
@@ -214,11 +215,10 @@ impl Memory {
         }
     }
 
-    /// Records which Services wait for an Eip with their old address. Returns the time at which the next wait for an
-    /// address ends.
+    /// Begins the waits that this plan causes. Returns the time at which the next wait for an address ends.
     pub(crate) fn track_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         [
-            self.restores.start_waits(plan, now),
+            self.new_eips.first_end(now),
             self.corrections.start_waits(&plan.corrections, now),
             self.tries.count_failures(plan, now),
             self.floating.first_end(),

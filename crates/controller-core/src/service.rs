@@ -1,5 +1,7 @@
 //! What a Service shows: its status, label, record and conditions, and the Events about them.
 
+use std::net::IpAddr;
+
 use ironlb_diagnose::{Announcers, Moves, condition, moves, service_conditions};
 use ironlb_ipam::{RefusalCause, Verdict};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUEST_IGNORED, REQUESTED_EIP};
@@ -19,6 +21,8 @@ const MAX_LABEL_VALUE: usize = 63;
 pub(crate) struct ServiceProjection {
     /// `status.loadBalancer.ingress`. Entries of other controllers stay where they are.
     pub ingress: ShortVec<IngressAddress>,
+    /// The addresses in `ingress` with `ipMode: Proxy`.
+    pub proxied: Vec<IpAddr>,
     /// Label `eip.openelb.kubesphere.io/v1alpha2`: the Eip of the first vip.
     pub label: Option<EipName>,
     pub record: Record,
@@ -43,6 +47,7 @@ pub(crate) fn project(
     let conditions = [Some(assigned), announced, opted_in(service), request_ignored(&record), named, restricted];
     Some(ServiceProjection {
         ingress: ingress(service, verdict),
+        proxied: proxied(service, verdict),
         label: label(service, verdict),
         record,
         conditions: conditions.into_iter().flatten().collect(),
@@ -59,7 +64,13 @@ fn project_unserved(service: &Service, verdict: &Verdict, kept: Option<Condition
     // Label and record stay unless the owner has left, because the settings may be a mistake.
     let label = if verdict.no_longer_ours { None } else { service.eip_label.clone() };
     let record = if verdict.no_longer_ours { Record::default() } else { service.record.clone() };
-    Some(ServiceProjection { ingress: ingress(service, verdict), label, record, conditions: Vec::from_iter(kept) })
+    Some(ServiceProjection {
+        ingress: ingress(service, verdict),
+        proxied: proxied(service, verdict),
+        label,
+        record,
+        conditions: Vec::from_iter(kept),
+    })
 }
 
 /// This condition tells a later change of the annotation from a change of ironlb's settings. Only the first releases
@@ -99,6 +110,12 @@ fn ingress(service: &Service, verdict: &Verdict) -> ShortVec<IngressAddress> {
     service.ingress.iter().filter(stays).cloned().chain(new.map(IngressAddress::Ip)).collect()
 }
 
+fn proxied(service: &Service, verdict: &Verdict) -> Vec<IpAddr> {
+    let kept = service.addresses().filter(|address| !verdict.released.contains(address));
+    let new = verdict.addresses().filter(|address| !service.has_in_status(*address));
+    kept.chain(new).filter(|address| verdict.is_proxied(service, *address)).collect()
+}
+
 fn label(service: &Service, verdict: &Verdict) -> Option<EipName> {
     if verdict.vips.is_empty() {
         return None;
@@ -118,11 +135,13 @@ pub(crate) fn patch_service(
     removes_finalizers: bool,
 ) -> Option<(ServicePatch, Vec<Event>)> {
     let remove_finalizer = service.has_openelb_finalizer && removes_finalizers;
-    let changes_ingress = wanted.ingress != service.ingress;
+    let changes_addresses = wanted.ingress != service.ingress;
+    // An API server that does not store `ipMode` would get the same patch again and again.
+    let changes_ingress = changes_addresses || service.proxied.as_deref().is_some_and(|shown| *shown != wanted.proxied);
     let changes_label = wanted.label != service.eip_label;
     let changes_record = wanted.record != service.record;
     // The time of this condition is the time at which the addresses were allocated.
-    let with_new_time: &[&str] = if changes_ingress { &[ADDRESS_ASSIGNED] } else { &[] };
+    let with_new_time: &[&str] = if changes_addresses { &[ADDRESS_ASSIGNED] } else { &[] };
     let conditions = changes(&service.conditions, &wanted.conditions, with_new_time);
     if !changes_ingress && !changes_label && !changes_record && conditions.is_empty() && !remove_finalizer {
         return None;
@@ -132,6 +151,7 @@ pub(crate) fn patch_service(
         id: service.id.clone(),
         version: service.version,
         ingress: changes_ingress.then(|| wanted.ingress.to_vec()),
+        proxied: wanted.proxied.clone(),
         label: changes_label.then(|| wanted.label.clone().map_or(Change::Remove, Change::Set)),
         record: changes_record.then(|| wanted.record.clone()),
         conditions,

@@ -126,7 +126,8 @@ pub fn connection_targets(
         }
         let details = ironlb.services.get(&entry.service.id);
         for vip in &entry.verdict.vips {
-            if !should_answer(vip, &entry.service.id, &announcers) || entry.service.refuses_clients_on(vip.address) {
+            if !should_answer(vip, &entry.service.id, &announcers) || entry.service.is_closed(IpFamily::of(vip.address))
+            {
                 unannounced += details.map_or(0, |details| details.tcp_ports.len());
                 continue;
             }

@@ -13,11 +13,10 @@ use std::sync::Arc;
 
 pub use capacity::Capacity;
 use capacity::Usage;
-use conditions::{ConditionFacts, conditions, looping_aggregates, looping_message, second_default};
-use ironlb_ipam::{AllocatablePools, Overlay, Reserved, by_priority, is_held};
+use conditions::{ConditionFacts, conditions, looping_aggregates, looping_message};
+use ironlb_ipam::{AllocatablePools, Overlay, Reserved, is_held};
 use ironlb_model::{
-    Condition, ConflictDetection, Eip, EipIndex, EipName, IpFamily, ObjectRef, PoolSize, ServiceId, Snapshot,
-    TrafficPolicy,
+    Condition, ConflictDetection, Eip, EipIndex, EipName, ObjectRef, PoolSize, ServiceId, Snapshot, TrafficPolicy,
 };
 
 use crate::condition::issue_conditions;
@@ -60,7 +59,6 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
     let (used, mut facts) = usage_and_facts(snapshot, overlay, &pools, &reserved);
     let looping = looping_aggregates(snapshot);
     let mut issues = issue_conditions(&snapshot.issues);
-    let first_defaults = first_defaults(snapshot);
 
     let mut all = Vec::with_capacity(used.len());
     for ((index, eip), mut used) in pools.all().zip(used) {
@@ -71,7 +69,6 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
         let mut facts = facts.remove(&index).unwrap_or_default();
         facts.issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
         facts.looping = looping_message(eip, &looping);
-        facts.second_default = second_default(eip, &first_defaults);
         facts.truncation = truncate_to_fit(&mut used);
         all.push(project(snapshot, &pools, index, Usage { listed: used, addresses, capacities }, &facts));
     }
@@ -116,20 +113,6 @@ fn usage_and_facts<'a, 'c>(
         }
     }
     (used, facts)
-}
-
-/// The default Eip that takes precedence in each family.
-fn first_defaults(snapshot: &Snapshot) -> Vec<(IpFamily, &Eip)> {
-    let mut defaults: Vec<&Eip> = snapshot.eips.values().map(AsRef::as_ref).filter(|eip| eip.is_default).collect();
-    defaults.sort_by(|a, b| by_priority(a, b));
-
-    let mut firsts = Vec::new();
-    for family in [IpFamily::V4, IpFamily::V6] {
-        if let Some(first) = defaults.iter().find(|eip| eip.span.size_of(family) > 0) {
-            firsts.push((family, *first));
-        }
-    }
-    firsts
 }
 
 /// The status of one Eip. `usage` has the addresses that Services hold.

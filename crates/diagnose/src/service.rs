@@ -23,7 +23,8 @@ pub fn service_conditions(
 ) -> (Condition, Option<Condition>) {
     let causes = verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service));
     // The warning about the ranges is no reason, because later plans read the reason.
-    let notes = causes.chain(verdict.advice.clone()).chain(incomplete_source_ranges(service, !verdict.vips.is_empty()));
+    let notes =
+        causes.chain(verdict.advice.clone()).chain(incomplete_source_ranges(service, verdict.is_served_alone()));
     let vips = joined(verdict.vips.iter().map(|vip| describe_vip(vip, service)), ", ");
     let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(notes), "; ");
 
@@ -45,14 +46,16 @@ fn describe_vip(vip: &Vip, service: &Service) -> String {
 }
 
 /// A warning if the Service has an address of a [closed](Service::is_closed) family. `is_served` is false while another
-/// load balancer announces it.
+/// load balancer serves it.
 #[must_use]
 pub fn incomplete_source_ranges(service: &Service, is_served: bool) -> Option<String> {
     let address = service.addresses().find(|address| service.is_closed(IpFamily::of(*address)))?;
     let family = IpFamily::of(address);
 
     let admitted = format!("every {family} client is admitted");
-    let effect = if !service.refuses_clients_on(address) || service.shows_external() || service.shows_on_node() {
+    let effect = if is_served && service.proxied.is_some() {
+        format!("ironlb admits no new connection to {address}")
+    } else if service.shows_external() || service.shows_on_node() {
         admitted
     } else if is_served {
         format!("ironlb's nftables rules refuse new {family} connections, and without these rules {admitted}")
@@ -163,10 +166,6 @@ pub(crate) fn visible_overlay(snapshot: &Snapshot) -> Overlay {
             for family in IpFamily::ALL {
                 overlay.tries.entry((service.id.clone(), family)).or_default().is_paused = true;
             }
-        }
-        // A Service with an address can still wait for its second, optional family, and its reason does not show that.
-        if shown.status != ConditionStatus::True && shown.reason != Reason::WaitingForEip {
-            overlay.waited.insert(service.id.clone());
         }
     }
     overlay

@@ -1,13 +1,15 @@
 //! One planning run: it tries Eips and takes addresses.
 
+mod by_key;
+
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, IpFamily, NodeName, Pool, Reason, Service, Sharing, Snapshot};
+use ironlb_model::{EipIndex, IpFamily, NodeName, Pool, Reason, Service, Snapshot};
 
 use crate::allocatable::{AllocatablePools, nodes_by_address_count};
-use crate::cause::{NotShared, OtherService, RefusalCause};
+use crate::cause::{OtherService, RefusalCause};
 use crate::external_ips::{self, Listers};
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
@@ -148,15 +150,6 @@ impl<'a> Allocation<'a> {
         Some(RefusalCause::RequestsSwapped { address, held, by: OtherService::new(other.id.clone(), service) })
     }
 
-    /// An address that Services with the same sharing key hold, if the Service would get it by a request.
-    fn allocate_shared(&self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        let mut held = self.taken.with_key_of(service, need.family);
-        // The address that the Service held before comes first.
-        held.sort_by_key(|address| need.remembered != Some(*address));
-        held.retain(|address| !need.replaces.contains(address));
-        held.into_iter().map(|address| self.allocate_address(service, need, address)).find(Result::is_ok)
-    }
-
     /// The replacements to try before any free address. That of the sharing key comes first, so that a Service follows
     /// those that have moved before it.
     pub(crate) fn preferred_addresses(&mut self, service: &'a Service, need: &Need) -> Vec<IpAddr> {
@@ -240,8 +233,8 @@ impl<'a> Allocation<'a> {
         let address = need.remembered?;
         // Without a refusal, a later pass would take an address of another Eip, and overwrite the record.
         if need.outcome.is_none() && need.requested != Some(address) && self.taken.is_free(address) {
-            if !self.overlay.waited.contains(&service.id) && self.precedence.lacks_eip_of(service, address) {
-                return Some(Err(RefusalCause::WaitingForEip { address }));
+            if self.precedence.lacks_eip_of(service, address) {
+                return Some(Err(RefusalCause::WaitingForEip { service: service.id.clone(), address }));
             }
             if let Some(cause) = self.precedence.refusal_if_eip_unavailable(service, address) {
                 return Some(Err(cause));
@@ -325,10 +318,18 @@ impl<'a> Allocation<'a> {
     }
 
     /// An address of the sharing key, or else an untried one, or else one that has failed before. The key has no pass
-    /// of its own, because its first Service may get its address in this pass.
+    /// of its own, because its first Service may get its address in this pass. `None` while the Service must wait.
     pub(crate) fn allocate_any(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+        if service.has_foreign_key()
+            && let Some(former) = self.allocate_former(service, need)
+        {
+            return Some(former);
+        }
         if let Some(shared) = self.allocate_shared(service, need) {
             return Some(shared);
+        }
+        if self.precedence.must_wait(service, self.overlay) {
+            return None;
         }
         let untried = self.allocate_untried(service, need)?;
         Some(untried.or_else(|cause| self.retry_failed(service, need).ok_or(cause)))
@@ -368,23 +369,6 @@ impl<'a> Allocation<'a> {
             *not_shared = self.why_not_shared(service, need, &candidates).map(Box::new);
         }
         refused.map(Err)
-    }
-
-    /// `None` if the Service has no sharing key, or if these Eips allow all sharing and no holder has the key.
-    fn why_not_shared(&self, service: &'a Service, need: &Need, eips: &[EipIndex]) -> Option<NotShared> {
-        service.sharing_key()?;
-        for address in self.taken.with_key_of(service, need.family) {
-            let Some(eip) = self.pools.spanning(address).filter(|eip| eips.contains(eip)) else { continue };
-            let mut with_key = self.taken.holders_to_compare(address, service).filter(|one| one.has_same_key(service));
-            if with_key.any(|holder| sharing::lets_share(self.pools.eip(eip).sharing, holder, service))
-                && let Err(cause) = self.allocate_address(service, need, address)
-            {
-                return Some(NotShared::Refused(cause));
-            }
-        }
-
-        let limited = eips.iter().map(|eip| self.pools.eip(*eip)).find(|eip| eip.sharing != Sharing::Cluster)?;
-        Some(NotShared::Limited { eip: limited.name.clone(), sharing: limited.sharing })
     }
 
     /// A free address of this Eip that has not failed. Error if the quota of the namespace is used up, the Eip is full,

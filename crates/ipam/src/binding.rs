@@ -5,8 +5,7 @@ use std::cmp::Ordering;
 use ironlb_model::{Eip, NamespaceName, OptIn, Service, Snapshot};
 
 /// Orders Eips by priority, then by name.
-#[must_use]
-pub fn by_priority(a: &Eip, b: &Eip) -> Ordering {
+pub(crate) fn by_priority(a: &Eip, b: &Eip) -> Ordering {
     (a.priority, &a.name).cmp(&(b.priority, &b.name))
 }
 

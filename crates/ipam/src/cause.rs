@@ -40,7 +40,7 @@ pub enum RefusalCause {
     /// The Eip that the Service names does not exist.
     EipNotFound { eip: EipName },
     /// The Service had this address before it was restored, and no Eip has the address yet.
-    WaitingForEip { address: IpAddr },
+    WaitingForEip { service: ServiceId, address: IpAddr },
     /// The Eip that the Service names is being deleted.
     EipDeleting { eip: EipName },
     /// The Eip has `spec.disable: true`.
@@ -53,6 +53,8 @@ pub enum RefusalCause {
     EipForOtherNamespaces { eip: EipName },
     /// `loadBalancerSourceRanges` restricts only the other family.
     FamilyClosed { family: IpFamily },
+    /// The only source ranges are in an annotation that kube-proxy ignores.
+    RangesOnlyInAnnotation,
     /// Every address of the Eip is also in the older Eip `first`.
     EipInOverlap { eip: EipName, first: EipName },
     /// Every address of the Eips that were tried, in this order, is in use.
@@ -190,7 +192,7 @@ impl RefusalCause {
             | Self::EipNotForService { .. }
             | Self::EipForOtherNamespaces { .. }
             | Self::WrongFamily { .. } => Reason::NoMatchingEip,
-            Self::FamilyClosed { .. } => Reason::SourceRangesIncomplete,
+            Self::FamilyClosed { .. } | Self::RangesOnlyInAnnotation => Reason::SourceRangesIncomplete,
             Self::EipNotFound { .. } => Reason::EipNotFound,
             Self::WaitingForEip { .. } => Reason::WaitingForEip,
             Self::EipDeleting { .. } | Self::EipDisabled { .. } | Self::EipUnreadable { .. } => Reason::EipUnavailable,
@@ -269,13 +271,6 @@ impl RefusalCause {
             | Self::SharedClash { with: other, .. }
             | Self::SharedByOlderRule { with: other, .. } => (!other.is_named).then_some(&other.id),
             _ => None,
-        }
-    }
-
-    pub(crate) fn is_wait_for_eip(&self) -> bool {
-        match self {
-            Self::SecondFamilyMissing { because, .. } => because.is_wait_for_eip(),
-            _ => matches!(self, Self::WaitingForEip { .. }),
         }
     }
 }

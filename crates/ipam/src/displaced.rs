@@ -18,7 +18,7 @@ use crate::requested::names;
 use crate::taken::is_buggy;
 use crate::verdict::{ServiceVerdict, Verdict};
 
-/// Sets the advice of the Services at the positions `displaced`. It blocks the suggested addresses, so it comes last.
+/// Adds to the advice of the Services at the positions `displaced`. It blocks the suggested addresses, so it comes last.
 ///
 /// Services with a write in flight get a suggestion too. Otherwise each write would shift those of all later Services.
 pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict], displaced: &[usize]) {
@@ -27,8 +27,9 @@ pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict]
     for index in displaced {
         let entry = &mut services[*index];
         let Some(service) = snapshot.services.get(&entry.service.id) else { continue };
-        let advice = [warning_about_several(&entry.verdict), suggestions.make_advice(service, &entry.verdict)];
-        entry.verdict.advice = advice.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
+        let verdict = &mut entry.verdict;
+        let advice = [verdict.advice.take(), warning_about_several(verdict), suggestions.make_advice(service, verdict)];
+        verdict.advice = advice.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
     }
 }
 

@@ -142,6 +142,7 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
         return draft;
     }
 
+    draft.verdict.is_served_by_other = refusal_if_served_by_other(service, view.snapshot).is_some();
     for address in several::served_addresses(service, view) {
         draft.hold(address, view);
         if is_requested_elsewhere(service, address, view) || is_used_by_other_host(service, address, view) {

@@ -13,15 +13,16 @@
 //! 3. Requested addresses come next: by annotation or by `loadBalancerIP`. The oldest Service comes first, then the
 //!    name decides. A Service shares an address with its holders if all of them request it, the Eip allows it, the
 //!    ports differ, and no announcement changes.
-//! 4. Then the addresses that Services held before their status was lost. If no Eip has such an address, the Service
-//!    waits for five minutes. If the Eip exists but is unavailable, for example disabled, the wait has no limit.
+//! 4. Then the addresses that Services held before their status was lost. If no Eip has such an address, or its Eip
+//!    is unavailable, for example disabled, the Service waits without a time limit.
 //!    An address that another controller has cleared from a status comes before the requests.
 //! 5. Then the entries of `spec.externalIPs` that count as requests, and then reserved addresses.
-//! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound
-//!    to it, default, of the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority
-//!    decides, then the name. A recreated Service prefers its former address, and others take it late
+//! 6. Then any address: the lowest free one of the first Eip with room. Only the Eips of one step count ([`Offer`]):
+//!    named by the Service, or else bound to it, or else default, or else bound to no Service. Within a step the
+//!    priority decides, then the name. A recreated Service prefers its former address, and others take it late
 //!    ([`DeletedServices`]).
-//!    The search skips an address that has just left a node ([`FloatingAddresses`]).
+//!    The search skips an address that has just left a node ([`FloatingAddresses`]). It waits while a better Eip may
+//!    still come, or the Namespace of the Service is unknown ([`NewEips`]).
 //! 7. A Service that does not get what it requests has a [`RefusalCause`], which says what to do.
 //! 8. Last, the addresses that no node may announce are marked ([`Vip::is_hidden`]). That changes no allocation.
 //!
@@ -33,7 +34,7 @@
 //! - An address is not free if the snapshot shows it on any Service, or if [`Overlay::written`] has it.
 //! - ironlb allocates no second address of a family. A Service that comes with several keeps them (`keep/several.rs`).
 //! - The order of the input does not matter. After a plan is applied, the next plan changes nothing.
-//! - Each Service of ours without an address has a reason.
+//! - Each Service of ours without an address has a reason, unless its verdict is postponed.
 //!
 //! Start reading at [`plan()`].
 
@@ -51,6 +52,7 @@ mod floating;
 mod hidden;
 mod in_use;
 mod keep;
+mod new_eips;
 mod overlay;
 mod plan;
 mod precedence;
@@ -58,7 +60,6 @@ mod quota;
 mod range_correction;
 mod requested;
 mod reserved;
-mod restore;
 mod selection;
 mod sharers;
 mod sharing;
@@ -68,20 +69,19 @@ mod tries;
 mod verdict;
 
 pub use allocatable::AllocatablePools;
-pub use binding::by_priority;
 pub use cause::{NotShared, OtherService, RefusalCause, how_to_add_ranges};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use deleted::DeletedServices;
 pub use floating::FloatingAddresses;
 pub use in_use::User;
 pub use keep::is_held;
+pub use new_eips::NewEips;
 pub use overlay::{AddressConflict, Overlay, Tries};
 pub use plan::{Plan, plan};
 pub use precedence::{NotOffered, Offer};
 pub use range_correction::CorrectionWaits;
 pub use requested::{names, wanted_families};
 pub use reserved::Reserved;
-pub use restore::RestoreWaits;
 pub use selection::{NotOurs, check_ours, exposed_by_take_over, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipFinding, EipReport, LostAddress, Sought, trace};

@@ -5,13 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::time::Duration;
 
-use ironlb_model::{IpFamily, MacAddr, NodeName, Pool, ServiceId};
-
-/// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this
-/// time, and a copied manifest does not wait for long.
-pub(crate) const RESTORE_WAIT: Duration = Duration::from_mins(5);
+use ironlb_model::{EipName, IpFamily, MacAddr, NodeName, Pool, ServiceId};
 
 /// The input of a plan besides the snapshot: the controller's recent writes, and the facts that need a clock or an
 /// earlier snapshot.
@@ -31,8 +26,11 @@ pub struct Overlay {
     pub conflicts: BTreeMap<IpAddr, AddressConflict>,
     /// The Services whose last new address of a family was in conflict.
     pub tries: BTreeMap<(ServiceId, IpFamily), Tries>,
-    /// Restored Services that have waited long enough for the Eip of their old address.
-    pub waited: BTreeSet<ServiceId>,
+    /// The Eips that have just appeared.
+    pub new_eips: BTreeSet<EipName>,
+    /// True if a Service must wait for a Namespace that the snapshot lacks, because an Eip may select its labels. The
+    /// commands never set this, because their user may not be allowed to read Namespaces.
+    pub awaits_namespaces: bool,
     /// The addresses that left a corrected range long enough ago. No other Eip has come for them.
     pub settled: BTreeSet<IpAddr>,
     /// For Services without an address, the addresses of a recently deleted Service with the same name.

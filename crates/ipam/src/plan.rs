@@ -144,15 +144,21 @@ impl<'a> Drafts<'a> {
         let is_last_pass = pass == Pass::Any;
         for Waiting { index, service, needs, .. } in &mut self.waiting {
             let verdict = &mut self.services[*index].verdict;
+            let mut is_waiting = false;
             for position in 0..needs.len() {
                 if !needs[position].is_open(pass) || is_superseded(&needs[position], needs, pass) {
                     continue;
                 }
                 let need = &mut needs[position];
-                let Some(outcome) = allocate(allocation, service, need) else { continue };
+                let Some(outcome) = allocate(allocation, service, need) else {
+                    is_waiting |= is_last_pass;
+                    continue;
+                };
                 observer.on_settled(allocation, service, need, pass, &outcome);
                 if let Ok((address, eip)) = outcome {
                     verdict.vips.push(allocation.take(service, address, eip, need));
+                } else if is_last_pass && verdict.advice.is_none() {
+                    verdict.advice = allocation.precedence.note_on_ruled_out(service, need.family);
                 }
                 // A refused request stays refused, even if the Service gets back an address that it held before.
                 if need.outcome.is_none() {
@@ -163,6 +169,8 @@ impl<'a> Drafts<'a> {
             if is_last_pass {
                 verdict.over_quota.extend(needs.iter().filter_map(|need| allocation.lost_to_quota(service, need)));
                 complete_verdict(verdict, service, needs.drain(..));
+                // The wait shows nowhere, and delays no other address of the Service.
+                verdict.is_postponed |= is_waiting && verdict.vips.iter().all(|vip| !vip.is_new);
                 // The status of a contended Service is not written yet, so its new addresses are only reserved.
                 if allocation.overlay.contended.contains_key(&service.id) {
                     verdict.vips.retain(|vip| !vip.is_new);
@@ -214,7 +222,7 @@ fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterat
                 verdict.unmet.reserve_exact(1);
                 verdict.unmet.push(reason);
             }
-            // A former address that is given up, or a need that the former addresses have met.
+            // A former address that is given up, a need that the former addresses have met, or one that waits.
             None => {}
         }
     }

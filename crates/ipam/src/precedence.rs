@@ -11,11 +11,13 @@ use crate::allocatable::{AllocatablePools, nodes_by_address_count};
 use crate::binding::{by_priority, is_bound, matches_namespace, matches_service, refuses, refuses_new_request};
 use crate::cause::RefusalCause;
 use crate::in_use::User;
+use crate::overlay::Overlay;
 use crate::requested::{has_changed_eip, names};
 use crate::taken::{Taken, is_buggy};
 
-/// Why an Eip is offered to a Service, in the order of precedence. ironlb tries only one kind: the first with an Eip
-/// that can serve the Service. A named or a bound Eip rules out later kinds, even if it cannot serve the Service.
+/// Why an Eip is offered to a Service: the steps of the search, in order. The first step with a matching Eip rules out
+/// the later ones, in both families and whatever the state of its Eips. Those may be private, and a Service that waits
+/// can be corrected, but one that got a public address would keep it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Offer {
     /// The Service names the Eip.
@@ -39,11 +41,13 @@ pub enum NotOffered {
     OtherServices,
     /// Other Eips are bound to the Service.
     OthersBound,
+    /// The Eip has no selectors, and other Eips are the default.
+    OthersDefault,
     OtherProtocol,
 }
 
-/// The Eips that are offered to a Service. Those of each kind are in the order in which they are tried.
-pub(crate) type Offers = [(Offer, Vec<EipIndex>); 5];
+/// The Eips that are offered to a Service, in the order in which they are tried.
+pub(crate) type Offers = Vec<(EipIndex, Offer)>;
 
 #[derive(Debug)]
 pub(crate) struct Precedence<'a> {
@@ -71,60 +75,81 @@ impl<'a> Precedence<'a> {
     /// The Eips to try for an address of this family, in order. Error if there is none.
     pub(crate) fn candidates(&mut self, service: &'a Service, family: IpFamily) -> Result<Vec<EipIndex>, RefusalCause> {
         check_open(service, family)?;
-        let mut refused = None;
-        for (_, offered) in self.offers(service)? {
-            if offered.is_empty() {
-                continue;
-            }
-            match self.keep_usable(offered, service, family) {
-                Ok(usable) => return Ok(usable),
-                // The first Eip in the order is the one that the user expects, so its reason is reported.
-                Err(reason) => refused = refused.or(Some(reason)),
+        let mut usable = Vec::new();
+        let mut refusals = Vec::new();
+        for (eip, _) in self.offers(service)? {
+            match self.check_usable(eip, service, family) {
+                Ok(()) => usable.push(eip),
+                Err(reason) => refusals.push(reason),
             }
         }
+        if !usable.is_empty() {
+            return Ok(usable);
+        }
 
+        // The user expects the first Eip with this family, so its reason is reported.
+        let refused = refusals.into_iter().min_by_key(|reason| matches!(reason, RefusalCause::WrongFamily { .. }));
         Err(refused.unwrap_or(match wanted_protocol(service) {
             Some(protocol) => RefusalCause::NoEipForProtocol { protocol, family },
             None => RefusalCause::NoEip { family },
         }))
     }
 
-    /// The Eips that are offered to this Service. A Service that names Eips is offered no other. Error if a named Eip
-    /// does not exist.
-    ///
-    /// A bound Eip is often private, so its Services must not get a public address when it has a mistake or lacks a
-    /// family. Only the default Eip stands in for disabled ones, as in OpenELB.
+    /// The Eips of the first step that has a matching one. Error if a named Eip does not exist.
     pub(crate) fn offers(&mut self, service: &'a Service) -> Result<Offers, RefusalCause> {
         let named = self.named(service)?;
-        let mut bound = Vec::new();
-        let mut defaults = Vec::new();
-        let mut of_protocol = Vec::new();
-        let mut open = Vec::new();
-
-        if named.is_empty() {
-            bound = self.bound_to(service);
-            if bound.iter().map(|index| self.pools.eip(*index)).all(|eip| eip.disabled || eip.deleting) {
-                defaults = self.defaults.clone();
-            }
-        }
-        if named.is_empty() && bound.is_empty() {
-            let unbound = self.unbound.iter().copied();
-            match wanted_protocol(service) {
-                Some(protocol) => of_protocol = unbound.filter(|i| self.pools.eip(*i).has_protocol(protocol)).collect(),
-                None => open = unbound.collect(),
-            }
+        if !named.is_empty() {
+            return Ok(named.into_iter().map(|eip| (eip, Offer::Named)).collect());
         }
 
-        Ok([
-            (Offer::Named, named),
-            (Offer::Bound, bound),
-            (Offer::Default, defaults),
-            (Offer::Protocol, of_protocol),
-            (Offer::Open, open),
-        ])
+        let bound = self.bound_to(service);
+        let mut offers: Offers = bound.iter().map(|eip| (*eip, Offer::Bound)).collect();
+        // The one exception, from OpenELB: the default Eips stand in for bound ones that are switched off.
+        if bound.iter().map(|index| self.pools.eip(*index)).all(|eip| eip.disabled || eip.deleting) {
+            let defaults = self.defaults_for(service).filter(|eip| !bound.contains(eip));
+            offers.extend(defaults.map(|eip| (eip, Offer::Default)));
+        }
+        if offers.is_empty() {
+            let offer = if wanted_protocol(service).is_some() { Offer::Protocol } else { Offer::Open };
+            offers.extend(self.unbound_for(service).map(|eip| (eip, offer)));
+        }
+        Ok(offers)
     }
 
-    /// Why this Eip is in none of the [`offers`](Self::offers).
+    /// True if the [`offers`](Self::offers) may be about to change, because an Eip that selects the Service or the labels
+    /// of its Namespace may be on their way.
+    pub(crate) fn must_wait(&mut self, service: &'a Service, overlay: &Overlay) -> bool {
+        if overlay.awaits_namespaces && !self.snapshot.namespaces.contains_key(&service.id.namespace) {
+            return names(service).next().is_none();
+        }
+        !overlay.new_eips.is_empty()
+            && self
+                .offers(service)
+                .into_iter()
+                .flatten()
+                .any(|(eip, offer)| offer > Offer::Bound && overlay.new_eips.contains(&self.pools.eip(eip).name))
+    }
+
+    /// Says which Eip keeps the Service from another one that has this family. `None` if there is no such other Eip, or
+    /// if the Service names its Eips.
+    pub(crate) fn note_on_ruled_out(&mut self, service: &'a Service, family: IpFamily) -> Option<String> {
+        let offers = self.offers(service).ok()?;
+        let mut others = self.defaults_for(service).chain(self.unbound_for(service));
+        let is_offered = |eip| offers.iter().any(|(offered, _)| *offered == eip);
+        others.find(|eip| !is_offered(*eip) && self.check_usable(*eip, service, family).is_ok())?;
+
+        let (first, offer) = *offers.first()?;
+        let name = self.name(first);
+        match offer {
+            Offer::Bound => {
+                Some(format!("Eips that do not select this Service are ruled out, because Eip {name} does"))
+            }
+            Offer::Default => Some(format!("Eips without selectors are ruled out, because Eip {name} is the default")),
+            Offer::Named | Offer::Protocol | Offer::Open => None,
+        }
+    }
+
+    /// Why this Eip is not among the [`offers`](Self::offers).
     pub(crate) fn why_not_offered(&mut self, index: EipIndex, service: &'a Service) -> NotOffered {
         let eip = self.pools.eip(index);
         if names(service).next().is_some() {
@@ -137,6 +162,8 @@ impl<'a> Precedence<'a> {
             NotOffered::OtherNamespaces
         } else if !matches_service(eip, service) {
             NotOffered::OtherServices
+        } else if self.defaults_for(service).next().is_some() {
+            NotOffered::OthersDefault
         } else {
             NotOffered::OtherProtocol
         }
@@ -196,7 +223,7 @@ impl<'a> Precedence<'a> {
     }
 
     /// True if no Eip has this recorded address, and the Service would get it back from a new Eip. If an Eip that the
-    /// Service names is missing, the Service waits for that one without a limit.
+    /// Service names is missing, the Service waits for that one instead.
     pub(crate) fn lacks_eip_of(&self, service: &Service, address: IpAddr) -> bool {
         if self.pools.spanning(address).is_some() || service.record.all().all(|recorded| recorded != address) {
             return false;
@@ -226,24 +253,16 @@ impl<'a> Precedence<'a> {
         of_namespace.iter().copied().filter(|i| matches_service(pools.eip(*i), service)).collect()
     }
 
-    /// The Eips in this list that can serve this Service. Error with the first reason if none can.
-    fn keep_usable(
-        &self,
-        mut eips: Vec<EipIndex>,
-        service: &Service,
-        family: IpFamily,
-    ) -> Result<Vec<EipIndex>, RefusalCause> {
-        let mut refused = None;
-        eips.retain(|eip| {
-            let Err(reason) = self.check_usable(*eip, service, family) else { return true };
-            refused.get_or_insert(reason);
-            false
-        });
+    fn defaults_for(&self, service: &Service) -> impl Iterator<Item = EipIndex> {
+        self.defaults.iter().copied().filter(move |eip| !refuses(self.pools.eip(*eip), service, self.snapshot))
+    }
 
-        match refused {
-            Some(reason) if eips.is_empty() => Err(reason),
-            _ => Ok(eips),
-        }
+    fn unbound_for(&self, service: &Service) -> impl Iterator<Item = EipIndex> {
+        let protocol = wanted_protocol(service);
+        self.unbound
+            .iter()
+            .copied()
+            .filter(move |eip| protocol.is_none_or(|one| self.pools.eip(*eip).has_protocol(one)))
     }
 
     /// True if this Eip can allocate an address that is reserved for the Service. If the Service names Eips, this one
@@ -252,7 +271,7 @@ impl<'a> Precedence<'a> {
         let name = self.pools.eip(index).name.as_str();
         let is_named = names(service).next().is_none() || names(service).any(|named| named == name);
         is_named
-            && !service.is_closed(family)
+            && check_open(service, family).is_ok()
             && self.check_available(index, service).is_ok()
             && self.check_family(index, family).is_ok()
     }
@@ -326,6 +345,9 @@ impl<'a> Precedence<'a> {
 
 /// Error if the source ranges of the Service would not apply to an address of this family.
 pub(crate) fn check_open(service: &Service, family: IpFamily) -> Result<(), RefusalCause> {
+    if service.has_ranges_only_in_annotation {
+        return Err(RefusalCause::RangesOnlyInAnnotation);
+    }
     if service.is_closed(family) { Err(RefusalCause::FamilyClosed { family }) } else { Ok(()) }
 }
 

@@ -15,7 +15,7 @@ use crate::reserved::Reserved;
 use crate::sharers::Sharers;
 
 /// A Service tries this many addresses of its sharing key in its own namespace, and as many in all. Chosen: a key has
-/// several addresses only if ports clash, and a tenant can put one key on thousands of Services.
+/// several addresses only if ports, pods or Eips differ, and a tenant can put one key on thousands of Services.
 const TRIED_FOR_KEY: usize = 8;
 
 /// Every address that is not free, with its holders. A plan builds this value once and adds each address that it

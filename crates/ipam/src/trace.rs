@@ -96,8 +96,6 @@ pub enum EipFinding {
     Refused(RefusalCause),
     /// An Eip before this one allocated an address.
     AfterGiver,
-    /// Eips with this kind of offer can serve the Service, so only those are tried.
-    AfterOffer(Offer),
     /// The Eip does not have the requested address, so it was not tried.
     WithoutRequest,
     /// The Eip has the requested address, but the address belongs to this other Eip.
@@ -218,11 +216,9 @@ fn report_all<'a>(
 fn eips_in_order<'a>(allocation: &mut Allocation<'a>, service: &'a Service) -> Vec<(EipIndex, Option<Offer>)> {
     let mut order: Vec<(EipIndex, Option<Offer>)> = Vec::new();
     // If a named Eip does not exist, no Eip is offered.
-    for (offer, eips) in allocation.precedence.offers(service).into_iter().flatten() {
-        for eip in eips {
-            if order.iter().all(|(other, _)| *other != eip) {
-                order.push((eip, Some(offer)));
-            }
+    for (eip, offer) in allocation.precedence.offers(service).unwrap_or_default() {
+        if order.iter().all(|(other, _)| *other != eip) {
+            order.push((eip, Some(offer)));
         }
     }
 
@@ -232,28 +228,13 @@ fn eips_in_order<'a>(allocation: &mut Allocation<'a>, service: &'a Service) -> V
     order
 }
 
-/// The first kind of offer with an Eip that can serve the Service. No later kind is tried.
-fn first_usable_offer<'a>(allocation: &mut Allocation<'a>, service: &'a Service, family: IpFamily) -> Option<Offer> {
-    for (offer, eips) in allocation.precedence.offers(service).ok()? {
-        if eips.iter().any(|eip| allocation.precedence.check_usable(*eip, service, family).is_ok()) {
-            return Some(offer);
-        }
-    }
-    None
-}
-
 /// The search for any address.
 fn report_search<'a>(allocation: &mut Allocation<'a>, service: &'a Service, need: &Need) -> Vec<EipReport> {
     let family = need.family;
-    let tried = first_usable_offer(allocation, service, family);
-
     let mut has_given = false;
     report_all(allocation, service, family, |allocation, eip, offer| {
-        let Some(offer) = offer else {
+        if offer.is_none() {
             return EipFinding::NotOffered(allocation.precedence.why_not_offered(eip, service));
-        };
-        if let Some(first) = tried.filter(|first| *first < offer) {
-            return EipFinding::AfterOffer(first);
         }
         if let Err(reason) = allocation.precedence.check_usable(eip, service, family) {
             return EipFinding::Refused(reason);

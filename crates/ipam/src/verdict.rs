@@ -80,13 +80,17 @@ pub struct Verdict {
     /// `externalIPs`. So a note on sharing can hide `AddressNotInEip`, which speakers also read from the condition
     /// `RouteRestrictions`.
     pub notes: Vec<RefusalCause>,
-    /// How to replace the addresses that are outside their Eip, excluded, or in conflict, with a kubectl command.
+    /// Text that follows the causes: which Eip rules out the others, and the kubectl command that replaces addresses
+    /// that are outside their Eip, excluded, or in conflict.
     pub advice: Option<String>,
+    /// True if another load balancer also serves the Service, and may write its status.
+    pub is_served_by_other: bool,
     /// True if the Service was ours or OpenELB's and is not ours now. ironlb then removes everything that ironlb or
     /// OpenELB wrote on it.
     pub no_longer_ours: bool,
     /// True if the snapshot does not show the last write on this Service yet, or on one that must move together
-    /// with it, or if its move out of a corrected range waits. Nothing is decided until then.
+    /// with it. Also true while its move out of a corrected range, or the choice of its Eip, waits. Nothing is decided
+    /// until then.
     pub is_postponed: bool,
 }
 
@@ -104,6 +108,7 @@ impl Verdict {
             unmet: Vec::new(),
             notes: Vec::new(),
             advice: None,
+            is_served_by_other: false,
             no_longer_ours: false,
             is_postponed: false,
         }
@@ -150,10 +155,6 @@ impl Verdict {
     /// gives way after a race of two leaders.
     #[must_use]
     pub fn reason(&self) -> Reason {
-        // The commands learn only from the reason that a wait is not over.
-        let wait = self.unmet.iter().find(|cause| cause.reason() == Reason::WaitingForEip);
-        let unmet = wait.or(self.unmet.first());
-
         let notes = self.notes.iter().filter(|note| !matches!(note, RefusalCause::SecondFamilyMissing { .. }));
         // These two warnings hide no other note. Of equal notes, the first one wins.
         let note = notes.min_by_key(|note| match note {
@@ -162,7 +163,7 @@ impl Verdict {
             _ => 0,
         });
 
-        match unmet.or(note) {
+        match self.unmet.first().or(note) {
             Some(cause) => cause.reason(),
             None if self.vips.iter().any(|vip| vip.shared_with.is_some()) => Reason::Shared,
             None => Reason::Assigned,
@@ -175,6 +176,25 @@ impl Verdict {
         let has = |family: &IpFamily| self.addresses().any(|address| IpFamily::of(address) == *family);
         !self.vips.is_empty()
             && (service.family_policy != FamilyPolicy::RequireDualStack || wanted_families(service).iter().all(has))
+    }
+
+    /// True if the Service has a vip, and no other load balancer serves it.
+    #[must_use]
+    pub fn is_served_alone(&self) -> bool {
+        !self.vips.is_empty() && !self.is_served_by_other
+    }
+
+    /// True if this address of the Service should have `ipMode: Proxy`.
+    ///
+    /// kube-proxy has no rule for such an address, so a closed family stays closed without a speaker. Beside another
+    /// load balancer, ironlb only opens an address, because the two would undo each other's writes.
+    #[must_use]
+    pub fn is_proxied(&self, service: &Service, address: IpAddr) -> bool {
+        let is_shown = service.proxied.iter().flatten().any(|proxied| *proxied == address);
+        if !self.holds(address) {
+            return is_shown;
+        }
+        service.is_closed(IpFamily::of(address)) && (is_shown || self.is_served_alone())
     }
 
     /// The record on the Service after the verdict is applied.

@@ -22,9 +22,11 @@ pub struct ServicePatch {
     pub id: ServiceId,
     /// The version that the decision saw. The write fails if the object has another version.
     pub version: ResourceVersion,
-    /// `status.loadBalancer.ingress`, the whole list. An address gets `ipMode: VIP`. Other text is a host name, unless
-    /// it is an address in an unusual form.
+    /// `status.loadBalancer.ingress`, the whole list. Other text than an address is a host name, unless it is an
+    /// address in an unusual form.
     pub ingress: Option<Vec<IngressAddress>>,
+    /// The addresses in `ingress` that get `ipMode: Proxy`. The others get `VIP`.
+    pub proxied: Vec<std::net::IpAddr>,
     /// Label `eip.openelb.kubesphere.io/v1alpha2`.
     pub label: Option<Change<EipName>>,
     /// Annotation `ironlb.io/allocation`. An empty record removes it.

@@ -39,7 +39,7 @@ pub struct Rules {
     pub removed_pods: Vec<(IpAddr, Port, SocketAddr)>,
 }
 
-/// Where new connections are refused, because of [`Service::refuses_clients_on`](crate::Service::refuses_clients_on).
+/// Where new connections are refused, because of [`Service::is_closed`](crate::Service::is_closed).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Closed {
     /// Like [`Rules::interfaces`], and also tunnels and other networks, because a client can route a vip through them.

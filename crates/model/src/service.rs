@@ -227,6 +227,9 @@ pub struct Service {
     pub source_ranges: Option<Box<[Prefix]>>,
     /// The families that the whole list does not restrict. Use [`Service::admits_all_clients`].
     pub unrestricted_families: Box<[IpFamily]>,
+    /// True if only the annotation of the cloud providers restricts the clients. kube-proxy ignores it.
+    #[serde(skip)]
+    pub has_ranges_only_in_annotation: bool,
     /// The ports.
     pub ports: BTreeSet<Port>,
     /// The ports that have a name.
@@ -241,6 +244,10 @@ pub struct Service {
     pub has_openelb_finalizer: bool,
     /// `status.loadBalancer.ingress`. It alone decides which addresses the Service holds.
     pub ingress: ShortVec<IngressAddress>,
+    /// The addresses in `ingress` with `ipMode: Proxy`, for which kube-proxy has no rule. `None` if no entry has an
+    /// `ipMode`, as before Kubernetes 1.30.
+    #[serde(skip)]
+    pub proxied: Option<Box<[IpAddr]>>,
     /// The last other controller that wrote the status, from `managedFields`. A controller that wrote the addresses
     /// comes first. The API server does not record a controller that only removes fields.
     pub status_writer: Option<String>,
@@ -291,7 +298,7 @@ impl Service {
     }
 
     /// True if `loadBalancerSourceRanges` restricts the other family, and has no range of this one. kube-proxy would
-    /// admit every client of this family.
+    /// admit every client of this family, so ironlb admits none.
     ///
     /// A list with a `/0` closes no family, because many charts have the default `0.0.0.0/0`.
     #[must_use]
@@ -304,18 +311,17 @@ impl Service {
             && !self.admits_all_clients(family.choose(IpFamily::V6, IpFamily::V4))
     }
 
-    /// True if the nodes refuse new connections to this address: its family is closed, and clients can fall back to
-    /// an address of the other family.
-    #[must_use]
-    pub fn refuses_clients_on(&self, address: IpAddr) -> bool {
-        let family = IpFamily::of(address);
-        self.is_closed(family) && self.addresses().any(|other| IpFamily::of(other) != family)
-    }
-
     /// The key by which the Service shares an address without naming it.
     #[must_use]
     pub fn sharing_key(&self) -> Option<&str> {
         self.details.as_ref()?.sharing_key.as_ref().map(|(_, key)| key.as_str())
+    }
+
+    /// True if the sharing key is in the annotation of another project. As in that project, it permits sharing, but
+    /// requests no address.
+    #[must_use]
+    pub fn has_foreign_key(&self) -> bool {
+        self.details.as_ref().and_then(|all| all.sharing_key.as_ref()).is_some_and(|(source, _)| !source.is_own())
     }
 
     /// True if the Service shares its address without a sharing key.
@@ -468,6 +474,8 @@ impl Service {
             uid: String::new(),
             version: ResourceVersion(0),
             status_writer: None,
+            proxied: None,
+            has_ranges_only_in_annotation: false,
             wanted_eip: None,
             eip_source: None,
             requested,

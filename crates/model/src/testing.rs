@@ -37,6 +37,8 @@ pub(crate) fn service(vips: &[IpAddr]) -> Service {
         port_names: Box::default(),
         source_ranges: None,
         unrestricted_families: Box::default(),
+        has_ranges_only_in_annotation: false,
+        proxied: None,
         ports: BTreeSet::from([Port { transport: Transport::Tcp, number: 80 }]),
         selector: Labels::default(),
         labels: Labels::default(),

@@ -210,7 +210,7 @@ fn closed_ports(vips: &[Vip<'_>]) -> Option<Closed> {
     let mut closed = Closed::default();
     for vip in vips {
         let services = vip.holders.served.iter().map(|(service, _)| service);
-        let closing: Vec<_> = services.filter(|service| service.refuses_clients_on(vip.address)).collect();
+        let closing: Vec<_> = services.filter(|service| service.is_closed(IpFamily::of(vip.address))).collect();
         let has_room = closed.ports.len() < MAX_ELEMENTS;
         let fits = has_room && !closing.iter().any(|service| service.may_have_unread_ports());
 

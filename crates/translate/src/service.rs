@@ -55,6 +55,8 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     let shown = status.and_then(|s| s.load_balancer.as_ref()?.ingress.as_deref()).unwrap_or_default();
     let conditions = status.and_then(|status| status.conditions.as_deref());
     let ranges = spec.load_balancer_source_ranges.as_deref().filter(|all| !all.is_empty());
+    let annotated_ranges =
+        non_blank(metadata::annotation(meta, annotation::SOURCE_RANGES)).filter(|_| ranges.is_none());
 
     let mut read = Service {
         uid: meta.uid.clone().unwrap_or_default(),
@@ -91,6 +93,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
         source_ranges: ranges.map(source_ranges),
         unrestricted_families: ranges.map(unrestricted_families).unwrap_or_default(),
+        has_ranges_only_in_annotation: annotated_ranges.is_some_and(restricts_clients),
         ports: spec.ports.iter().flatten().filter_map(port).collect(),
         port_names: spec.ports.iter().flatten().filter_map(named_port).collect(),
         selector: metadata::pairs(spec.selector.as_ref()),
@@ -98,6 +101,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         eip_label: eip_name(meta.labels.as_ref().and_then(|l| l.get(label::EIP)).map(String::as_str)),
         has_openelb_finalizer: finalizer::OF_SERVICES.iter().any(|finalizer| metadata::has_finalizer(meta, finalizer)),
         ingress: shown.iter().map(ingress).collect(),
+        proxied: proxied(shown),
         conditions: metadata::conditions(conditions, |kind| OWN_CONDITIONS.contains(&kind)),
         status_writer: status_writer(meta),
         assigned_at: metadata::condition_times(conditions).get(condition::ADDRESS_ASSIGNED).copied(),
@@ -109,19 +113,24 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     if let Some(of_calico) = calico_request(meta) {
         read.details.get_or_insert_default().of_calico = of_calico;
     }
-    if ranges.is_none() {
-        // Last, because the Event of a Service shows its last issue, and this one concerns its security.
-        report_source_ranges_annotation(meta, &mut problems);
-    }
+    // Last, because the Event of a Service shows its last issue, and this one concerns its security.
+    problems.report_no_effect(
+        &metadata::annotation_path(annotation::SOURCE_RANGES),
+        annotated_ranges.is_some(),
+        "kube-proxy ignores it, so it keeps no client out; put the ranges into spec.loadBalancerSourceRanges",
+    );
     (read, problems.issues)
 }
 
-fn report_source_ranges_annotation(meta: &ObjectMeta, problems: &mut Problems) {
-    problems.report_no_effect(
-        &metadata::annotation_path(annotation::SOURCE_RANGES),
-        non_blank(metadata::annotation(meta, annotation::SOURCE_RANGES)).is_some(),
-        "kube-proxy ignores it, so every client is admitted; put the ranges into spec.loadBalancerSourceRanges",
-    );
+/// True if this list of ranges has no `/0`, which many charts write by default.
+fn restricts_clients(list: &str) -> bool {
+    list.split(',').filter_map(source_range).all(|range| range.prefix_len() > 0)
+}
+
+fn proxied(shown: &[core::LoadBalancerIngress]) -> Option<Box<[IpAddr]>> {
+    shown.iter().find(|entry| entry.ip_mode.is_some())?;
+    let proxied = shown.iter().filter(|entry| entry.ip_mode.as_deref() == Some("Proxy"));
+    Some(proxied.filter_map(|entry| parse_stored(entry.ip.as_deref()?)).collect())
 }
 
 /// Calico accepts one address of each family.

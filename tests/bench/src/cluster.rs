@@ -224,6 +224,8 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         port_names: Box::default(),
         source_ranges: None,
         unrestricted_families: Box::default(),
+        has_ranges_only_in_annotation: false,
+        proxied: None,
         ports: [80, 443].map(|number| Port { transport: Transport::Tcp, number }).into(),
         selector: [("app", id.name.as_str())].into(),
         labels: [("app", id.name.as_str())].into(),

@@ -87,6 +87,8 @@ pub fn service(id: &str) -> Service {
         port_names: Box::default(),
         source_ranges: None,
         unrestricted_families: Box::default(),
+        has_ranges_only_in_annotation: false,
+        proxied: None,
         ports: [tcp(80)].into(),
         selector: Labels::default(),
         labels: Labels::default(),
@@ -125,6 +127,8 @@ pub trait ServiceWith: Sized {
     fn eip(self, name: &str) -> Self;
     fn requested(self, addresses: &[&str]) -> Self;
     fn key(self, key: &str) -> Self;
+    /// A sharing key in MetalLB's annotation.
+    fn foreign_key(self, key: &str) -> Self;
     fn holds(self, addresses: &[&str]) -> Self;
     fn created(self, at: i64) -> Self;
     fn ports(self, ports: &[u16]) -> Self;
@@ -144,6 +148,10 @@ impl ServiceWith for Service {
     }
     fn key(self, key: &str) -> Self {
         let key = ironlb_model::Request::SharingKey.annotations().next().map(|(source, _)| (source, key.into()));
+        self.with(|s| s.details.get_or_insert_default().sharing_key = key)
+    }
+    fn foreign_key(self, key: &str) -> Self {
+        let key = ironlb_model::Request::SharingKey.annotations().nth(1).map(|(source, _)| (source, key.into()));
         self.with(|s| s.details.get_or_insert_default().sharing_key = key)
     }
     fn holds(self, addresses: &[&str]) -> Self {
@@ -329,6 +337,7 @@ pub fn patched(service: &Service, patch: &ServicePatch, now: WallTime) -> Servic
     let mut after = service.clone();
     if let Some(ingress) = &patch.ingress {
         after.ingress = ingress.clone().into();
+        after.proxied = after.has_address().then(|| patch.proxied.clone().into());
     }
     match &patch.label {
         Some(Change::Set(label)) => after.eip_label = Some(label.clone()),

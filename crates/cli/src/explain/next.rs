@@ -28,7 +28,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
             steps.extend(verdict.unmet.iter().map(|cause| format!("{}: {}", cause.reason(), cause.message(service))));
             steps.extend(verdict.notes.iter().map(|note| words::with_names(note, service)));
             steps.extend(verdict.advice.clone());
-            steps.extend(incomplete_source_ranges(service, service.was_served()));
+            steps.extend(incomplete_source_ranges(service, service.was_served() && verdict.is_served_alone()));
         }
         steps.extend(failed_nodes(page));
         steps.extend(announcement_problem(page).or_else(|| sharer_without_pods(page)));

@@ -186,16 +186,6 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch, service: &Serv
         EipFinding::Gives(address) => format!("allocates {address}"),
         EipFinding::Refused(reason) => with_names(reason, service),
         EipFinding::AfterGiver => "not tried: an earlier Eip provides an address".to_owned(),
-        EipFinding::AfterOffer(offer) => {
-            let those = match offer {
-                Offer::Named => "the Eips that the Service names",
-                Offer::Bound => "Eips bound to this namespace or Service",
-                Offer::Default => "default Eips",
-                Offer::Protocol => "Eips of the requested protocol",
-                Offer::Open => "Eips that are not bound",
-            };
-            format!("not tried: {those} can serve it and take precedence")
-        }
         EipFinding::WithoutRequest => "not tried: the requested address is not in it".to_owned(),
         EipFinding::RequestIsIn(other) => {
             format!("not tried: the requested address is in it too, and Eip {} is tried", other.name)
@@ -214,6 +204,7 @@ fn not_offered(why: NotOffered, report: &EipReport) -> String {
         NotOffered::OtherNamespaces => "it is bound to other namespaces".to_owned(),
         NotOffered::OtherServices => "its spec.serviceSelector does not match the Service's labels".to_owned(),
         NotOffered::OthersBound => "other Eips are bound to the Service".to_owned(),
+        NotOffered::OthersDefault => "other Eips are the default".to_owned(),
         NotOffered::OtherProtocol => {
             format!("its protocol is {}, and the Service requests another", report.eip.protocols())
         }

@@ -172,7 +172,7 @@ fn each_fault_is_a_condition() {
     let free = "EipExhausted False Ready";
     all("first", &["Ready True Ready", free]);
     all("overlaps", &["Ready True Ready", free, "EipOverlap True EipOverlap"]);
-    all("second", &["Ready True Ready", free, "FieldIgnored True FieldIgnored"]);
+    all("second", &["Ready True Ready", free]);
     all("bad", &["Ready False InvalidField", "EipExhausted True EipExhausted", "InvalidField True InvalidField"]);
     all("off", &["Ready True Ready", free]);
     all("going", &["Ready False EipUnavailable", free]);
@@ -220,25 +220,6 @@ fn eip_that_cannot_work_is_not_ready_and_stays_accepted() {
         let accepted = written(&site, one.name.as_str()).unwrap().conditions.remove(0).condition;
         assert_eq!(accepted.kind, "Accepted", "{ready}");
         assert_eq!(accepted.status, ConditionStatus::True, "{ready}");
-    }
-}
-
-#[test]
-fn second_default_eip_is_reported_only_for_the_same_family() {
-    let default = |name: &str, addresses: &str| eip(name, addresses).default_eip();
-    let four = || default("b-four", "10.0.0.1");
-    let six = || default("c-six", "fd00::1");
-    for (eips, seconds) in [
-        (vec![four(), six()], vec![]),
-        (vec![default("a-both", "10.1.0.1,fd01::1"), four(), six()], vec!["b-four", "c-six"]),
-        (vec![four(), six(), default("d-both", "10.1.0.1,fd01::1")], vec!["d-both"]),
-        (vec![four(), default("d-both", "10.1.0.1,fd01::1"), default("e-six", "fd00::1")], vec!["d-both", "e-six"]),
-        (vec![default("a-unreadable", ""), four()], vec![]),
-    ] {
-        let snapshot = snapshot(&eips, &[]);
-        let all = project_eips(&snapshot, &Overlay::default());
-        let second = all.iter().filter(|u| u.conditions.iter().any(|c| c.kind == "FieldIgnored"));
-        assert_eq!(second.map(|u| u.name().as_str()).collect::<Vec<_>>(), seconds);
     }
 }
 

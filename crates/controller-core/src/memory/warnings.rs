@@ -86,7 +86,7 @@ fn warning(entry: &ServiceVerdict, ignored: Option<&Issue>, snapshot: &Snapshot)
         return Some(event(service, EventType::Warning, Reason::NotServed, message));
     }
     // A Service gets one warning at a time, and this one concerns its security.
-    if let Some(message) = incomplete_source_ranges(service, !entry.verdict.vips.is_empty()) {
+    if let Some(message) = incomplete_source_ranges(service, entry.verdict.is_served_alone()) {
         return Some(event(service, EventType::Warning, Reason::SourceRangesIncomplete, message));
     }
     Some(event(service, EventType::Warning, Reason::FieldIgnored, ignored?.text()))

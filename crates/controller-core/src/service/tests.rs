@@ -212,6 +212,7 @@ fn leaving_service_keeps_nothing_of_ironlb() {
     });
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1")], &[left])).unwrap();
     let nothing = ServiceProjection {
+        proxied: Vec::new(),
         ingress: [IngressAddress::Foreign("lb.example.org".to_owned())].into(),
         label: None,
         record: Record::default(),

@@ -1,10 +1,12 @@
 mod annotations;
+mod closed_family;
 mod conflict_retries;
 mod conflicts;
 mod corrected;
 mod eip_edits;
 mod hidden;
 mod lagging;
+mod new_eips;
 mod node_addresses;
 mod replaced;
 mod restore;
@@ -622,50 +624,29 @@ mod any_cluster {
 }
 
 #[test]
-fn restored_service_waits_five_minutes_for_the_eip_of_its_address() {
+fn restored_service_waits_for_the_eip_of_its_address_until_the_user_gives_it_up() {
     use crate::testing::settle;
 
     let id = ServiceId::new("n", "s");
-    let restored = || service("n/s").with(|s| s.record = record(&["10.0.1.5"]));
-    let held = |now: &Snapshot| now.services[&id].addresses().collect::<Vec<_>>();
-    let explained = |now: &Snapshot| ironlb_diagnose::explain(now, &id).unwrap().verdict.reason().name();
+    let restored = service("n/s").with(|s| s.record = record(&["10.0.1.5"]));
+    let (mut now, mut memory) = (snapshot(&[eip("a", "10.0.0.1")], &[restored]), memory());
+    let a_year = seconds(365 * 24 * 3600);
 
-    struct Row {
-        arrives_at: u64,
-        want: &'static str,
-    }
-    for Row { arrives_at, want } in
-        [Row { arrives_at: 299, want: "10.0.1.5" }, Row { arrives_at: 300, want: "10.0.0.1" }]
-    {
-        let (mut now, mut memory) = (snapshot(&[eip("a", "10.0.0.1")], &[restored()]), memory());
-        settle(&mut now, &mut memory, seconds(0));
-        let wake = settle(&mut now, &mut memory, seconds(10)).pop().unwrap().next_wake;
-        assert_eq!(held(&now), ips(&[]));
-        assert_eq!(explained(&now), "WaitingForEip");
-        assert_eq!(wake, Some(seconds(300)));
-        settle(&mut now, &mut memory, seconds(arrives_at));
-        now.eips.insert("b".into(), Arc::new(eip("b", "10.0.1.1-10.0.1.9")));
-        settle(&mut now, &mut memory, seconds(arrives_at));
-        assert_eq!(held(&now), ips(&[want]));
-    }
-
-    // Without any Eip, the wait ends too. A Service that is created again waits again.
-    let (mut now, mut memory) = (snapshot(&[], &[restored()]), memory());
     settle(&mut now, &mut memory, seconds(0));
-    let wake = settle(&mut now, &mut memory, seconds(300)).pop().unwrap().next_wake;
-    assert_eq!(explained(&now), "NoMatchingEip");
-    assert_eq!(wake, None);
-    now.services.insert(id.clone(), Arc::new(restored().with(|s| s.uid = "another".to_owned())));
-    settle(&mut now, &mut memory, seconds(301));
-    assert_eq!(explained(&now), "WaitingForEip");
+    settle(&mut now, &mut memory, a_year);
 
-    // The user applies two Eips after the wait has ended. The Service must not get an address of the first one.
-    settle(&mut now, &mut memory, seconds(900));
-    for (name, addresses) in [("a", "10.0.0.1"), ("b", "10.0.1.1-10.0.1.9")] {
-        now.eips.insert(name.into(), Arc::new(eip(name, addresses)));
-        settle(&mut now, &mut memory, seconds(1000));
-    }
-    assert_eq!(held(&now), ips(&["10.0.1.5"]));
+    let message = &now.services[&id].condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().message;
+    assert!(message.contains("`kubectl -n n annotate service s ironlb.io/allocation-`"), "{message}");
+    assert_eq!(ironlb_diagnose::explain(&now, &id).unwrap().verdict.reason().name(), "WaitingForEip");
+
+    let mut with_eip = now.clone();
+    with_eip.eips.insert("b".into(), Arc::new(eip("b", "10.0.1.1-10.0.1.9")));
+    settle(&mut with_eip, &mut memory.clone(), a_year);
+    assert_eq!(Vec::from_iter(with_eip.services[&id].addresses()), ips(&["10.0.1.5"]));
+
+    remove_marks(Arc::make_mut(now.services.get_mut(&id).unwrap()));
+    settle(&mut now, &mut memory, a_year);
+    assert_eq!(Vec::from_iter(now.services[&id].addresses()), ips(&["10.0.0.1"]));
 }
 
 /// The Service names `first`, the user edits the Eips, and then the Service names `second`. Each round has a new

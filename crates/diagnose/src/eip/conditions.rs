@@ -24,8 +24,6 @@ pub(super) struct ConditionFacts<'a, 'c> {
     pub(super) conflicts: Vec<(IpAddr, &'c AddressConflict)>,
     /// The message about nodes without a discard route.
     pub(super) looping: Option<String>,
-    /// The message if another default Eip takes precedence.
-    pub(super) second_default: Option<String>,
     /// The message if `status.used` is truncated.
     pub(super) truncation: Option<String>,
     /// Services for which weighted routes have no effect: each node forwards to the endpoints of all nodes.
@@ -48,7 +46,6 @@ pub(super) fn conditions(
 
     let problems = [
         (Reason::EipOverlap, overlap(pools, index)),
-        (Reason::FieldIgnored, facts.second_default.clone()),
         (Reason::AddressNotInEip, held_outside(eip, &usage.addresses)),
         (Reason::ReservationHeld, held_against_reservation(&facts.held_against_reservation)),
         (Reason::AddressConflict, conflict_message(eip.conflict_detection, &facts.conflicts)),
@@ -81,18 +78,6 @@ fn overlap(pools: &AllocatablePools<'_>, index: EipIndex) -> Option<String> {
         "{}{more} is also in Eip {}, which takes precedence and allocates it; remove it from one of the two",
         first.range,
         pools.eip(first.owner).name
-    ))
-}
-
-pub(super) fn second_default(eip: &Eip, first_defaults: &[(IpFamily, &Eip)]) -> Option<String> {
-    if !eip.is_default {
-        return None;
-    }
-    let (family, first) =
-        first_defaults.iter().find(|(family, first)| eip.span.size_of(*family) > 0 && first.name != eip.name)?;
-    Some(format!(
-        "Eip {} is also the default for {family} and takes precedence; remove the annotation from one of the two",
-        first.name
     ))
 }
 

@@ -22,7 +22,6 @@ fn results(snapshot: &Snapshot, id: &str) -> Vec<String> {
         let what = match &report.finding {
             EipFinding::Holds(addresses) => format!("Holds {addresses:?}"),
             EipFinding::Gives(address) => format!("Gives {address}"),
-            EipFinding::AfterOffer(offer) => format!("AfterOffer {offer:?}"),
             EipFinding::NotOffered(why) => format!("{why:?}"),
             EipFinding::Refused(cause) => cause.reason().name().to_owned(),
             EipFinding::RequestIsIn(_) => "RequestIsIn".to_owned(),
@@ -75,22 +74,22 @@ fn each_eip_is_listed_in_the_order_of_the_search() {
     assert!(keeps.contains(&"plain - 1/4 Holds [10.0.6.2]".to_owned()), "{keeps:?}");
     assert_eq!(keeps.iter().filter(|line| line.ends_with("NotAsked")).count(), 7);
 
-    // The rule of OpenELB 0.5, and a default Eip that is skipped because it has the wrong family.
+    // The rule of OpenELB 0.5.
     let by_protocol = service("n/s").with(|s| s.wanted_protocol = Some(Announcement::Layer2));
     let pools = [
         eip("a", "10.0.0.0/31").with(|e| e.announcement = Announcement::Bgp),
         eip("b", "10.0.1.0/31"),
         eip("c", "10.0.2.0/31"),
-        eip("six", "fd00::/64").default_eip(),
     ];
     assert_eq!(
         results(&snapshot(&pools, &[by_protocol]), "n/s"),
-        [
-            "six Default 0/0 NoMatchingEip",
-            "b Protocol 0/2 Gives 10.0.1.0",
-            "c Protocol 0/2 AfterGiver",
-            "a - 0/2 OtherProtocol"
-        ]
+        ["b Protocol 0/2 Gives 10.0.1.0", "c Protocol 0/2 AfterGiver", "a - 0/2 OtherProtocol"]
+    );
+
+    let pools = [eip("plain", "10.0.0.0/31"), eip("six", "fd00::/64").default_eip()];
+    assert_eq!(
+        results(&snapshot(&pools, &[service("n/s")]), "n/s"),
+        ["six Default 0/0 NoMatchingEip", "plain - 0/2 OthersDefault"]
     );
 }
 

@@ -4,7 +4,9 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
-use ironlb_model::well_known::annotation::{ADDRESSES, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
+use ironlb_model::well_known::annotation::{
+    ADDRESSES, ALLOCATION, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY, SOURCE_RANGES,
+};
 use ironlb_model::{EipName, FamilyPolicy, IpFamily, OptIn, Port, Product, Record, Service, ServiceId, Sharing};
 
 use super::{NotShared, OtherService, RefusalCause};
@@ -36,12 +38,16 @@ impl RefusalCause {
     #[must_use]
     pub fn message(&self, service: &Service) -> String {
         let mut text = self.to_string();
-        if matches!(self, Self::WrongFamily { .. }) {
-            text.push_str(match service.family_policy {
+        let cause = if let Self::SecondFamilyMissing { because, .. } = self { because } else { self };
+        if let Self::WrongFamily { eip, .. } = cause {
+            text.push_str(&match service.family_policy {
                 // In a cluster that lists IPv6 first, a plain Service has only that family.
-                FamilyPolicy::SingleStack => "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack",
+                FamilyPolicy::SingleStack => {
+                    "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack".to_owned()
+                }
+                // With the other Eip alone, the address of the first family would move.
                 FamilyPolicy::PreferDualStack | FamilyPolicy::RequireDualStack => {
-                    "; a Service that names an Eip or is bound to one uses no other, so name an Eip for each family"
+                    format!(" beside this one, as in {eip},NAME")
                 }
             });
         }
@@ -76,12 +82,11 @@ impl fmt::Display for RefusalCause {
             Self::EipNotFound { eip } => {
                 write!(f, "Eip {eip} does not exist; create it, or correct annotation {EIP}")
             }
-            Self::WaitingForEip { address } => write!(
+            Self::WaitingForEip { service, address } => write!(
                 f,
-                "this Service had {address} before its status was lost, and is waiting up to {} minutes for an Eip \
-                 with this address; create the Eip, or remove annotation ironlb.io/allocation to get another address \
-                 now",
-                crate::overlay::RESTORE_WAIT.as_secs() / 60
+                "this Service had {address} before its status was lost, and is waiting for an Eip with this address; \
+                 create the Eip, or give the address up with `kubectl -n {} annotate service {} {ALLOCATION}-`",
+                service.namespace, service.name
             ),
             Self::EipDeleting { eip } => write!(f, "Eip {eip} is being deleted; name another Eip in annotation {EIP}"),
             Self::EipDisabled { eip } => {
@@ -107,6 +112,11 @@ impl fmt::Display for RefusalCause {
                 "spec.loadBalancerSourceRanges has no {family} range, so this Service gets no new {family} address, \
                  which would admit every client; {}",
                 how_to_add_ranges(*family)
+            ),
+            Self::RangesOnlyInAnnotation => write!(
+                f,
+                "kube-proxy ignores annotation {SOURCE_RANGES}, so this Service gets no new address, which would admit \
+                 every client; copy the ranges to spec.loadBalancerSourceRanges"
             ),
             Self::EipInOverlap { eip, first } => write!(
                 f,

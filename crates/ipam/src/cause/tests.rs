@@ -67,10 +67,11 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::NoRoomForFamily { .. } => 54,
         RefusalCause::EipForOtherNamespaces { .. } => 55,
         RefusalCause::FamilyClosed { .. } => 56,
+        RefusalCause::RangesOnlyInAnnotation => 57,
     }
 }
 
-const COUNT: usize = 57;
+const COUNT: usize = 58;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -87,7 +88,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::NoEip { family },
         RefusalCause::NoEipForProtocol { protocol: Announcement::Layer2, family },
         RefusalCause::EipNotFound { eip: eip() },
-        RefusalCause::WaitingForEip { address },
+        RefusalCause::WaitingForEip { service: reader.id.clone(), address },
         RefusalCause::EipDeleting { eip: eip() },
         RefusalCause::EipDisabled { eip: eip() },
         RefusalCause::EipUnreadable { eip: eip() },
@@ -169,6 +170,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::NoRoomForFamily { family },
         RefusalCause::EipForOtherNamespaces { eip: eip() },
         RefusalCause::FamilyClosed { family },
+        RefusalCause::RangesOnlyInAnnotation,
         RefusalCause::RequestIgnored { by: RequestSource::Annotation(0), requested: vec![address] },
         RefusalCause::RequestsDisagree { counts: RequestSource::Annotation(0), ignored: RequestSource::LoadBalancerIp },
         RefusalCause::SecondFamilyMissing {
@@ -226,4 +228,18 @@ fn single_stack_service_of_another_family_is_told_to_prefer_both() {
 
     assert!(cause.message(&service("n/s")).contains("PreferDualStack"));
     assert!(!cause.message(&dual).contains("PreferDualStack"));
+}
+
+#[test]
+fn dual_stack_service_is_told_to_keep_the_eip_of_its_first_family() {
+    let required = RefusalCause::WrongFamily { eip: "a".into(), family: IpFamily::V6 };
+    let preferred = RefusalCause::SecondFamilyMissing { family: IpFamily::V6, because: Box::new(required.clone()) };
+
+    for (cause, family_policy) in
+        [(required, FamilyPolicy::RequireDualStack), (preferred, FamilyPolicy::PreferDualStack)]
+    {
+        let message = cause.message(&Service { family_policy, ..service("n/s") });
+
+        assert!(message.ends_with("annotation ironlb.io/eip beside this one, as in a,NAME"), "{message}");
+    }
 }

@@ -1,6 +1,7 @@
 //! A row for each rule of precedence.
 
 mod exposure;
+mod order;
 
 use std::cmp::Ordering;
 
@@ -224,12 +225,6 @@ fn unbound_eip_serves_each_service_of_ours() {
     for (what, eips, one, want) in [
         ("bound first", vec![plain(), eip("z", "10.0.1.0/24").for_namespace("n")], service("n/s"), "10.0.1.0"),
         ("default first", vec![plain(), eip("z", "10.0.1.0/24").default_eip()], service("n/s"), "10.0.1.0"),
-        (
-            "for the family that the default lacks",
-            vec![eip("a", "fd00::/120"), eip("z", "10.0.1.0/24").default_eip()],
-            six(),
-            "fd00::",
-        ),
         ("bound to others", vec![plain().for_namespace("m")], service("n/s"), "NoEip"),
         ("on request only", vec![plain().with(|e| e.auto_assign = false)], service("n/s"), "NoEip"),
         ("disabled", vec![plain().with(|e| e.disabled = true)], service("n/s"), "EipDisabled"),

@@ -1,5 +1,7 @@
 //! A row for each rule of sharing.
 
+mod foreign_keys;
+
 use ironlb_model::{ConditionStatus, OptIn, Port, Service, ServiceId, Sharing, TrafficPolicy, Transport};
 
 use super::{AllocatablePools, Taken};

@@ -41,7 +41,8 @@ fn status_changes(patch: &ServicePatch, now: WallTime) -> Map<String, Value> {
     let mut status = Map::new();
     if let Some(entries) = &patch.ingress {
         // A Service without an address has no list at all.
-        let list = if entries.is_empty() { Value::Null } else { entries.iter().map(ingress).collect() };
+        let list =
+            if entries.is_empty() { Value::Null } else { entries.iter().map(|one| ingress(one, patch)).collect() };
         status.insert("loadBalancer".to_owned(), json!({"ingress": list}));
     }
     if !patch.conditions.is_empty() {
@@ -50,8 +51,9 @@ fn status_changes(patch: &ServicePatch, now: WallTime) -> Map<String, Value> {
     status
 }
 
-fn ingress(entry: &IngressAddress) -> Value {
+fn ingress(entry: &IngressAddress, patch: &ServicePatch) -> Value {
     match entry {
+        IngressAddress::Ip(address) if patch.proxied.contains(address) => json!({"ip": address, "ipMode": "Proxy"}),
         IngressAddress::Ip(address) => json!({"ip": address, "ipMode": "VIP"}),
         IngressAddress::Foreign(text) if looks_like_an_address(text) => json!({"ip": text}),
         IngressAddress::Foreign(text) => json!({"hostname": text}),
@@ -76,6 +78,7 @@ mod tests {
             id: ServiceId::new("shop", "web"),
             version: ResourceVersion(7),
             ingress: None,
+            proxied: vec![],
             label: None,
             record: None,
             conditions: vec![],
@@ -103,6 +106,7 @@ mod tests {
                 IngressAddress::Foreign("lb.example.org".to_owned()),
                 IngressAddress::Foreign("1.2..3".to_owned()),
             ]),
+            proxied: vec!["2001:db8::7".parse().unwrap()],
             label: Some(Change::Set("pool".into())),
             record: Some(Record::of(["192.0.2.7".parse().unwrap()])),
             conditions: vec![
@@ -125,7 +129,7 @@ mod tests {
                         ["finalizer.lb.kubesphere.io/v1alpha1", "node-proxy.openelb.kubesphere.io/finalizer"],
                 },
                 "status": {
-                    "loadBalancer": {"ingress": [{"ip": "192.0.2.7", "ipMode": "VIP"}, {"ip": "2001:db8::7", "ipMode": "VIP"},
+                    "loadBalancer": {"ingress": [{"ip": "192.0.2.7", "ipMode": "VIP"}, {"ip": "2001:db8::7", "ipMode": "Proxy"},
                                                  {"hostname": "lb.example.org"}, {"ip": "1.2..3"}]},
                     "conditions": [
                         {"type": "ironlb.io/AddressAssigned", "status": "True", "reason": "Assigned", "message": "m",

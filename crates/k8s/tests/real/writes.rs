@@ -32,6 +32,7 @@ pub(crate) fn nothing(name: &str, version: ResourceVersion) -> ServicePatch {
         id: ServiceId::new("default", name),
         version,
         ingress: None,
+        proxied: vec![],
         label: None,
         record: None,
         conditions: vec![],

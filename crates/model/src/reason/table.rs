@@ -97,10 +97,10 @@ reasons! {
             "migration-from-openelb.md";
         OtherLoadBalancer: Error, "Another load balancer also serves the Service, or has written its address.",
             "Follow the message so that only one load balancer serves the Service.", "other-load-balancers.md";
-        SourceRangesIncomplete: Warning, "`loadBalancerSourceRanges` has no range for one IP family of the Service. The \
-             Service gets no new address of that family, and an address that it has admits either no client or every \
-             client.",
-            "Add the ranges of that family to `spec.loadBalancerSourceRanges`.",
+        SourceRangesIncomplete: Warning, "`loadBalancerSourceRanges` has no range for one IP family of the Service, or \
+             the ranges are only in an annotation that kube-proxy ignores. The Service gets no new address that would \
+             admit every client. The message says what happens to an address that it has.",
+            "Add the ranges of your clients to `spec.loadBalancerSourceRanges`, for each IP family of the Service.",
             "services.md#networkpolicy-and-loadbalancersourceranges";
         OtherLoadBalancerFound: Warning, "Another load balancer serves Services without a class, so ironlb would not \
              assign addresses to them.",
@@ -392,12 +392,14 @@ reasons! {
              an invalid field, or has no usable address.",
             "Correct the Eip as described in its conditions, or use another Eip. A restored Service waits for its old \
              address, unless you remove its annotation `ironlb.io/allocation`.";
-        WaitingForEip: Error, "The Service was restored from a backup, and is waiting up to five minutes for an Eip \
-             with its old address.",
-            "Create the Eip. To get another address now, remove the annotation `ironlb.io/allocation`.",
+        WaitingForEip: Error, "The Service was restored from a backup, and is waiting for an Eip with its old \
+             address.",
+            "Create the Eip. To give the address up and get another one, remove the annotation `ironlb.io/allocation`.",
             "eip.md#restoring-a-backup";
         NoFreeAddress: Error, "The Eips that the Service can use have no free addresses.",
-            "Add addresses to `spec.address` of the Eip, add an Eip, or delete a Service.";
+            "Add addresses to `spec.address` of the Eip, or delete a Service. Another Eip helps only if it has the same \
+             selectors, or is a default Eip like the full one.",
+            "eip.md#which-pool-a-service-gets-its-address-from";
         QuotaExceeded: Error, "The namespace has reached its quota of addresses in the Eip.",
             "Delete a Service, share an address, or raise `spec.quota` of the Eip.";
         RequestedAddressNotInEip: Error, "The requested address is not in any Eip, is not in the Eip that the Service \

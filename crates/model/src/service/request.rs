@@ -17,7 +17,7 @@ pub enum Request {
     Addresses,
     /// An Eip, by its name.
     Eip,
-    /// Any text. Services with the same text share an address.
+    /// Any text. Services with the same text may share an address.
     SharingKey,
 }
 

@@ -30,12 +30,12 @@ fn add_sharer(node: &mut Node0) {
 }
 
 #[test]
-fn only_the_ports_of_a_service_with_both_families_are_closed() {
+fn only_the_ports_of_the_restricted_service_are_closed() {
     let rows: [(&str, Change, Option<Closed>); 6] = [
         ("both families", |_| (), Some(only_http())),
         ("shared address", add_sharer, Some(only_http())),
         ("no API server", |node| node.is_current = false, Some(only_http())),
-        ("one family", |node| edit_service(&mut node.site, "s0", |s| s.ingress.truncate(1)), None),
+        ("one family", |node| edit_service(&mut node.site, "s0", |s| s.ingress.truncate(1)), Some(only_http())),
         ("no ranges", |node| edit_service(&mut node.site, "s0", |s| s.source_ranges = None), None),
         ("before the take-over", |node| node.site.openelb.push("DaemonSet".to_owned()), None),
     ];

@@ -70,6 +70,8 @@ fn the_service_of_the_quick_start_is_read() {
             has_openelb_request: true,
             source_ranges: None,
             unrestricted_families: Box::default(),
+            has_ranges_only_in_annotation: false,
+            proxied: Some(Box::default()),
             ports: [Port { transport: Transport::Tcp, number: 80 }, Port { transport: Transport::Udp, number: 53 }]
                 .into(),
             port_names: Box::default(),
@@ -348,5 +350,38 @@ fn annotation_with_source_ranges_is_reported_unless_the_field_has_ranges() {
 
         let reasons: Vec<IssueReason> = issues.iter().map(|issue| issue.reason).collect();
         assert_eq!(reasons, Vec::from_iter(is_reported.then_some(IssueReason::Ignored)), "{value:?} {field:?}");
+    }
+}
+
+#[test]
+fn annotation_is_the_only_allowlist_without_the_field_and_without_a_default_route() {
+    for (value, field, is_only_allowlist) in [
+        ("10.0.0.0/8", vec![], true),
+        (" 10.0.0.0/8 , 2001:db8::/32 ", vec![], true),
+        ("10.0.0.0/8", vec!["10.0.0.0/8"], false),
+        ("10.0.0.0/8, 0.0.0.0/0", vec![], false),
+        ("::/0", vec![], false),
+        (" ", vec![], false),
+    ] {
+        let annotations = json!({"service.beta.kubernetes.io/load-balancer-source-ranges": value});
+        let object = json!({"metadata": {"annotations": annotations}, "spec": {"loadBalancerSourceRanges": field}});
+
+        let (service, _) = read(object);
+
+        assert_eq!(service.has_ranges_only_in_annotation, is_only_allowlist, "{value:?} {field:?}");
+    }
+}
+
+#[test]
+fn ip_mode_is_unknown_if_no_entry_has_one() {
+    let address = "192.0.2.7";
+    for (mode, proxied) in
+        [(None, None), (Some("VIP"), Some(vec![])), (Some("Proxy"), Some(vec![address.parse().unwrap()]))]
+    {
+        let ingress = json!([{"hostname": "lb.example.org"}, {"ip": address, "ipMode": mode}]);
+
+        let (service, _) = read(json!({"status": {"loadBalancer": {"ingress": ingress}}}));
+
+        assert_eq!(service.proxied.map(Vec::from), proxied, "{mode:?}");
     }
 }

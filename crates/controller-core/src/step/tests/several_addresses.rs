@@ -259,20 +259,18 @@ fn command_for_the_other_family_keeps_the_list() {
 }
 
 #[test]
-fn restored_address_waits_five_minutes_for_its_eip() {
-    for (eip_comes_at, expected) in [(299, &[B, A][..]), (301, &[B])] {
-        let mut cluster = Cluster::serving(&[A, B]);
-        cluster.eips = vec![eip_b()];
-        cluster.restore();
-        assert_eq!(cluster.announced(), ips(&[B]));
+fn restored_address_waits_for_its_eip_without_a_time_limit() {
+    let mut cluster = Cluster::serving(&[A, B]);
+    cluster.eips = vec![eip_b()];
+    cluster.restore();
+    assert_eq!(cluster.announced(), ips(&[B]));
 
-        cluster.now = eip_comes_at;
-        cluster.reconcile();
-        cluster.eips.push(eip_a());
-        cluster.reconcile();
+    cluster.now = 365 * 24 * 3600;
+    cluster.reconcile();
+    cluster.eips.push(eip_a());
+    cluster.reconcile();
 
-        assert_eq!(cluster.announced(), ips(expected));
-    }
+    assert_eq!(cluster.announced(), ips(&[B, A]));
 }
 
 #[test]

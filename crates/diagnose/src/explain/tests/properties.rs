@@ -91,7 +91,7 @@ fn in_order(search: &AddressSearch) -> Result<(), String> {
     for report in &search.eips {
         let fits = match &report.finding {
             EipFinding::Gives(_) => !std::mem::replace(&mut has_given, true),
-            EipFinding::Refused(_) | EipFinding::AfterOffer(_) => report.offer.is_some(),
+            EipFinding::Refused(_) => report.offer.is_some(),
             EipFinding::AfterGiver => has_given && report.offer.is_some(),
             EipFinding::NotOffered(_) => report.offer.is_none(),
             EipFinding::Holds(_) | EipFinding::WithoutRequest | EipFinding::RequestIsIn(_) | EipFinding::NotAsked => {

@@ -144,3 +144,27 @@ fn entry_in_external_ips_is_still_a_request_to_an_eip_for_other_namespaces() {
 
     assert_eq!(given(&[eip("payments", V4).for_namespace("payments")], listing), V4);
 }
+
+#[test]
+fn ranges_only_in_the_annotation_prevent_each_new_address_and_take_none_away() {
+    let annotated = || service("n/s").with(|s| s.has_ranges_only_in_annotation = true);
+    let pool = || eip("a", "10.0.0.1-10.0.0.9");
+    let sharer = service("n/first").holds(&["10.0.0.2"]).key("k").ports(&[443]);
+
+    for (way, eip, one, want) in [
+        ("any address", pool(), annotated(), &[][..]),
+        ("named Eip", pool(), annotated().eip("a"), &[]),
+        ("request", pool(), annotated().requested(&[V4]), &[]),
+        ("externalIPs", pool(), annotated().with(|s| s.external_ips = ips(&[V4])), &[]),
+        ("reservation", pool().reserve(V4, for_service("n/s")), annotated(), &[]),
+        ("sharing key", pool(), annotated().key("k"), &[]),
+        ("held or adopted", pool(), annotated().holds(&[V4]), &[V4]),
+        ("cleared by the former load balancer", pool(), annotated().with(|s| s.record.inherited = ips(&[V4])), &[V4]),
+        ("restored", pool(), annotated().with(|s| s.record = record(&[V4])), &[V4]),
+    ] {
+        let plan = planned(&snapshot(&[eip], &[sharer.clone(), one]));
+
+        assert_eq!(vips(&plan, "n/s"), ips(want), "{way}");
+        assert_eq!(reasons(&plan, "n/s").contains(&"RangesOnlyInAnnotation"), want.is_empty(), "{way}");
+    }
+}

@@ -203,22 +203,21 @@ fn open() -> Vec<Row> {
     ]
 }
 
-/// A default Eip serves Services without another match. With two default Eips, the first one counts.
+/// The default Eips serve Services without another match, and rule out the Eips without selectors.
 async fn defaults(ns: &TestNamespace<'_>) -> Result<()> {
     let default = json!({DEFAULT_EIP: "true"});
     row::annotated_eip(ns, "default", default.clone(), json!({"address": "10.201.14.0/30"})).await?;
     row::check(ns, &[row("any-1").gets("10.201.14.0")]).await?;
-    row::annotated_eip(ns, "default-2", default, json!({"address": "10.201.15.0/30", "priority": 1})).await?;
-    wait_for(PATIENCE, "the condition of the second default Eip", || async {
-        let conditions = ns.eip_status(&named("default-2")).await?.conditions.unwrap_or_default();
-        let condition = conditions.iter().find(|condition| condition.type_ == "FieldIgnored");
-        Ok(condition
-            .filter(|condition| condition.status == "True" && condition.message.contains(&named("default")))
-            .map(drop))
-    })
-    .await?;
-    let after = [row("any-2").annotated(PROTOCOL, "layer2").gets("10.201.14.1"), row("any-3").gets("10.201.14.2")];
-    row::apply_and_check(ns, &after).await
+    let only_ipv6 = || row("any-4").families("SingleStack", &["IPv6"]);
+    let after = [
+        row("any-2").annotated(PROTOCOL, "layer2").gets("10.201.14.1"),
+        row("any-3").gets("10.201.14.2"),
+        only_ipv6().waits("NoMatchingEip", &["selection-default is the default"]),
+    ];
+    row::apply_and_check(ns, &after).await?;
+
+    row::annotated_eip(ns, "default-2", default, json!({"address": "fd00:201:15::1"})).await?;
+    row::check(ns, &[only_ipv6().gets("fd00:201:15::1")]).await
 }
 
 /// Checks the sizes of small and very large Eips.

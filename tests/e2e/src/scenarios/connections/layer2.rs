@@ -13,7 +13,7 @@ use super::{
     Clients, answer_ping_and_refuse_other_ports, connecting_gives, ping, pod_on_every_node, reports, service, upgrade,
 };
 use crate::cluster::{ASKER, CLIENT, PATIENCE};
-use crate::long_connection::Broken;
+use crate::long_connection::{Broken, LongConnection};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
 use crate::scenarios::diagnosis::explain::{Plugin, contains};
@@ -61,14 +61,29 @@ async fn source_ranges(clients: &Clients<'_>) -> Result<()> {
         connecting_gives(&clients.host, (vip, 81).into(), Err(ErrorKind::TimedOut)).await?;
     }
 
-    // kube-proxy now admits every IPv6 client.
-    let only_ipv4 = r#"{"spec": {"loadBalancerSourceRanges": ["192.168.0.202/32"]}}"#;
-    clients.ns.kubectl(&["patch", "service", "restricted", "--type=merge", "--patch", only_ipv4]).await?;
-    for vip in vips {
-        let outcome = if vip.is_ipv4() { Ok(()) } else { Err(ErrorKind::ConnectionRefused) };
-        connecting_gives(&clients.other_host, (vip, 80).into(), outcome).await?;
-    }
+    closed_family(clients, vips).await?;
     clients.ns.kubectl(&["delete", "service", "restricted"]).await.map(drop)
+}
+
+/// With only IPv4 ranges, kube-proxy would admit every IPv6 client.
+async fn closed_family(clients: &Clients<'_>, [ipv4, ipv6]: [IpAddr; 2]) -> Result<()> {
+    let allow = async |ranges: &[&str]| {
+        let patch = json!({"spec": {"loadBalancerSourceRanges": ranges}}).to_string();
+        clients.ns.kubectl(&["patch", "service", "restricted", "--type=merge", "--patch", &patch]).await
+    };
+    let mut open = LongConnection::open(&clients.other_host, (ipv6, 80).into())?;
+    open.works()?;
+
+    allow(&["192.168.0.202/32"]).await?;
+    connecting_gives(&clients.other_host, (ipv4, 80).into(), Ok(())).await?;
+    connecting_gives(&clients.other_host, (ipv6, 80).into(), Err(ErrorKind::ConnectionRefused)).await?;
+    // ironlb's table does not see a node's own connections, so only `ipMode` sends them to the owner.
+    let node = clients.ns.cluster().site.netns("n2");
+    connecting_gives(&node, (ipv6, 80).into(), Err(ErrorKind::ConnectionRefused)).await?;
+    open.works()?;
+
+    allow(&["192.168.0.202/32", "fd00::202/128"]).await?;
+    connecting_gives(&clients.other_host, (ipv6, 80).into(), Ok(())).await
 }
 
 /// The vips go from n1 to n2, to n3 and back to n1. So each node has connections during the later events.
