@@ -1,4 +1,4 @@
-# The default pool, for Services that name none. A cluster should have only one.
+# The default pool, for Services that name none. Several pools can be the default, such as one for each IP family.
 apiVersion: network.kubesphere.io/v1alpha2
 kind: Eip
 metadata:
