@@ -53,7 +53,8 @@ pub fn incomplete_source_ranges(service: &Service, is_served: bool) -> Option<St
     let family = IpFamily::of(address);
 
     let admitted = format!("every {family} client is admitted");
-    let effect = if is_served && service.proxied.is_some() {
+    // kube-proxy has rules for an entry of `externalIPs`, whatever the `ipMode`.
+    let effect = if is_served && service.proxied.is_some() && !service.external_ips.contains(&address) {
         format!("ironlb admits no new connection to {address}")
     } else if service.shows_external() || service.shows_on_node() {
         admitted

@@ -141,10 +141,8 @@ impl<'a> Precedence<'a> {
         let (first, offer) = *offers.first()?;
         let name = self.name(first);
         match offer {
-            Offer::Bound => {
-                Some(format!("Eips that do not select this Service are ruled out, because Eip {name} does"))
-            }
-            Offer::Default => Some(format!("Eips without selectors are ruled out, because Eip {name} is the default")),
+            Offer::Bound => Some(format!("Eip {name} selects this Service, which rules out the Eips that do not")),
+            Offer::Default => Some(format!("Eip {name} is a default Eip, which rules out the Eips that are not")),
             Offer::Named | Offer::Protocol | Offer::Open => None,
         }
     }

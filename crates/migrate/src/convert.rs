@@ -404,10 +404,11 @@ fn report_pools_for_all(pool: &Pool<'_>, eip: &Eip, eips: &[Eip]) {
 
     let field = pool.spec.get("serviceAllocation");
     if !before.is_empty() {
-        field.report_loss(&format!(
-            "MetalLB can prefer {} to this pool, but ironlb gives the selected Services no address of an Eip without \
-             selectors: if they should use this Eip only on request, set its `autoAssign: false`",
-            named(before.iter().map(|other| &other.name))
+        field.report_widening(&format!(
+            "MetalLB can prefer {} to this pool, but ironlb gives the selected Services their addresses from this pool \
+             alone: if they should use it only on request, set `autoAssign: false` in Eip {}",
+            named(before.iter().map(|other| &other.name)),
+            eip.name
         ));
     }
     if !after.is_empty() {

@@ -441,7 +441,7 @@ fn each_pool_that_only_metallb_would_choose_is_named() {
     const BY_LABEL: &str = "serviceAllocation: {serviceSelectors: [matchLabels: {a: x}]}";
     const FIRST: &str = "serviceAllocation: {priority: 1}";
     const CONTINUES: &str = "p0 spec.serviceAllocation: MetalLB continues with p1 if";
-    const PREFERS: &str = "p0 spec.serviceAllocation: MetalLB can prefer p1 to";
+    const PREFERS: &str = "p0 spec.serviceAllocation: wider exposure: MetalLB can prefer p1 to";
     let table: &[(&str, &[&str], &[&str])] = &[
         ("no selectors", &[FIRST, "serviceAllocation: {}", ""], &[]),
         ("only selectors", &[BOUND, BY_LABEL], &[]),
@@ -455,7 +455,7 @@ fn each_pool_that_only_metallb_would_choose_is_named() {
         ("an earlier priority", &[BOUND, FIRST], &[PREFERS]),
         ("the same priority", &[BOUND, "serviceAllocation: {priority: 5}"], &[PREFERS]),
         ("any priority precedes none", &[BY_LABEL, "serviceAllocation: {priority: 99}"], &[PREFERS]),
-        ("pools before and after", &[BOUND, FIRST, ""], &[PREFERS, "continues with p2 if"]),
+        ("pools before and after", &[BOUND, FIRST, ""], &["continues with p2 if", PREFERS]),
         (
             "a pool that waits for its namespaces is not for all",
             &[BOUND, "serviceAllocation: {namespaceSelectors: [matchExpressions: [{key: z, operator: Exists}]]}"],

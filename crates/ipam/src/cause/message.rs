@@ -39,15 +39,14 @@ impl RefusalCause {
     pub fn message(&self, service: &Service) -> String {
         let mut text = self.to_string();
         let cause = if let Self::SecondFamilyMissing { because, .. } = self { because } else { self };
-        if let Self::WrongFamily { eip, .. } = cause {
-            text.push_str(&match service.family_policy {
+        if matches!(cause, Self::WrongFamily { .. }) {
+            text.push_str(match service.family_policy {
                 // In a cluster that lists IPv6 first, a plain Service has only that family.
-                FamilyPolicy::SingleStack => {
-                    "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack".to_owned()
-                }
-                // With the other Eip alone, the address of the first family would move.
+                FamilyPolicy::SingleStack => "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack",
+                // With the other Eip alone, the address of the first family would move. That address may be from
+                // another Eip than the one in this message.
                 FamilyPolicy::PreferDualStack | FamilyPolicy::RequireDualStack => {
-                    format!(" beside this one, as in {eip},NAME")
+                    ", together with the Eip of the Service's other address and separated by a comma"
                 }
             });
         }

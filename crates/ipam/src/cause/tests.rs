@@ -240,6 +240,6 @@ fn dual_stack_service_is_told_to_keep_the_eip_of_its_first_family() {
     {
         let message = cause.message(&Service { family_policy, ..service("n/s") });
 
-        assert!(message.ends_with("annotation ironlb.io/eip beside this one, as in a,NAME"), "{message}");
+        assert!(message.contains("ironlb.io/eip, together with the Eip of the Service's other address"), "{message}");
     }
 }

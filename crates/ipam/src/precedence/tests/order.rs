@@ -61,16 +61,21 @@ fn service_without_an_address_is_told_which_eip_rules_out_the_others() {
     let only_v6 = || eip("public", "fd00:2::1");
 
     for (name, eips, one, want) in [
-        ("default", vec![full(lan()), public()], service("n/s"), Some("Eip lan is the default")),
-        ("bound", vec![full(private()), public()], service("n/s"), Some("Eip private does")),
-        ("second family", vec![lan(), public()], service("n/s").dual(PreferDualStack), Some("Eip lan is the default")),
+        ("default", vec![full(lan()), public()], service("n/s"), Some("Eip lan is a default Eip")),
+        ("bound", vec![full(private()), public()], service("n/s"), Some("Eip private selects this Service")),
+        (
+            "second family",
+            vec![lan(), public()],
+            service("n/s").dual(PreferDualStack),
+            Some("Eip lan is a default Eip"),
+        ),
         ("it has its address", vec![lan(), public()], service("n/s"), None),
         ("no other Eip would help", vec![full(lan()), only_v6()], service("n/s"), None),
         ("it names its Eip", vec![full(lan()), public()], service("n/s").eip("lan"), None),
     ] {
         let advice = planned(&snapshot(&eips, &[one])).services.remove(0).verdict.advice;
 
-        assert_eq!(advice.as_deref().and_then(|text| text.split("because ").nth(1)), want, "{name}");
+        assert_eq!(advice.as_deref().and_then(|text| text.split(", which").next()), want, "{name}");
     }
 }
 
