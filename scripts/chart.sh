@@ -97,7 +97,7 @@ renders() {
     [[ $(render --set "$3" | grep -cF -- "$2") == "$1" ]] || { echo "with $3, the chart does not have $1 lines with $2" >&2 && exit 1; }
 }
 
-# Only a first installation in a cluster with OpenELB's CRDs needs a choice of Services.
+# Only a cluster with OpenELB's CRDs and without ironlb's needs a choice of Services.
 eips=--api-versions=network.kubesphere.io/v1alpha2/Eip
 selects() {
     [[ $(render "${@:2}" | grep -c -- "--service-selection=$1\$") == 2 ]] || { echo "with ${*:2}, the selection is not $1" >&2 && exit 1; }
@@ -106,7 +106,7 @@ refuses serviceSelection=annotated render "$eips"
 refuses serviceSelection=all render "${eips/v1alpha2/v1alpha1}" --set crds.apply=false
 selects annotated "$eips" --set serviceSelection=annotated
 selects all "$eips" --set serviceSelection=all
-selects all "$eips" --is-upgrade
+refuses serviceSelection=annotated render "$eips" --is-upgrade
 selects all "$eips" --api-versions=ironlb.io/v1alpha1/Speaker
 selects all --api-versions=network.kubesphere.io/v1alpha1,network.kubesphere.io/v1alpha1/IPPool
 

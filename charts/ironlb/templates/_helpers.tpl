@@ -96,28 +96,36 @@ app.kubernetes.io/name: ironlb
 app.kubernetes.io/component: {{ .component }}
 {{- end }}
 
-{{/* "annotated" or "all". Eips without ironlb's Speakers are OpenELB's, and then the user must choose. The check needs kinds, because
-     KubeSphere has other kinds in the same API group. It does not use lookup, which Argo CD does not support. */}}
+{{/* "annotated" or "all". The user must choose if an empty value could expose Services:
+     - Eips without ironlb's Speakers are OpenELB's. The check needs kinds, because KubeSphere has other kinds in the same API group.
+       It also applies to an upgrade, which can add ironlb to another chart's release.
+     - The controller runs with "annotated". Argo CD and `helm template` cannot read that. */}}
 {{- define "ironlb.serviceSelection" -}}
+{{- if not .Values.serviceSelection }}
 {{- $apis := .Capabilities.APIVersions }}
 {{- $hasEips := or ($apis.Has "network.kubesphere.io/v1alpha2/Eip") ($apis.Has "network.kubesphere.io/v1alpha1/Eip") }}
-{{- if and (not .Values.serviceSelection) .Release.IsInstall $hasEips (not ($apis.Has "ironlb.io/v1alpha1/Speaker")) }}
-{{- fail (include "ironlb.noServiceSelection" .) }}
+{{- if and $hasEips (not ($apis.Has "ironlb.io/v1alpha1/Speaker")) }}
+{{- fail (include "ironlb.noServiceSelection" "This cluster has OpenELB's CRDs. See docs/migration-from-openelb.md for the steps of a migration.") }}
+{{- end }}
+{{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "Deployment" .Release.Namespace "ironlb-controller") }}
+{{- if has "--service-selection=annotated" .args }}
+{{- fail (include "ironlb.noServiceSelection" "ironlb runs with serviceSelection=annotated, but this upgrade does not set the value.") }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- .Values.serviceSelection | default "all" }}
 {{- end }}
 
-{{/* The error message for a first installation in a cluster with OpenELB's CRDs. */}}
+{{/* The error message for an empty serviceSelection. The argument is the cause. */}}
 {{- define "ironlb.noServiceSelection" }}
 
-This cluster has OpenELB's CRDs. Choose which Services without a class ironlb serves after it takes over:
+{{ . }}
+Choose which Services without a class ironlb serves:
 
   --set serviceSelection=annotated
       Only Services with the annotation lb.kubesphere.io/v1alpha1: openelb or ironlb. As with OpenELB, no other Service is exposed.
   --set serviceSelection=all
-      Every Service of type LoadBalancer. Services that OpenELB has left pending get an address and are exposed.
-
-See docs/migration-from-openelb.md for the steps of a migration.
+      Every Service of type LoadBalancer. Services that are pending without that annotation get an address and are exposed.
 {{ end }}
 
 {{/* The arguments of both the controller and the speaker. */}}

@@ -14,8 +14,8 @@ spec:
   {{- include "ironlb.externalIPsConstraints" . | nindent 2 }}
   # Only one, because each condition adds to the cost of all writes of Services.
   matchConditions:
-    - name: has-external-ips
-      expression: has(object.spec.externalIPs)
+    - name: changes-external-ips
+      expression: has(object.spec.externalIPs) && (oldObject == null || object.spec.?externalIPs != oldObject.spec.?externalIPs)
   variables:
     # The new entries in lower case and without leading zeros, which kube-proxy ignores and ip() rejects.
     - name: entries
