@@ -18,6 +18,9 @@ use crate::args::Args;
 use crate::metrics::ControllerMetrics;
 use crate::reconcile::{Context, lead};
 
+/// The longest wait for the queue of Events at the exit. Chosen: the API server takes hundreds of them in this time.
+const LAST_EVENTS_WITHIN: Duration = Duration::from_secs(2);
+
 /// The Lease of the leader.
 const LEASE: &str = "ironlb-controller";
 
@@ -76,7 +79,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         settings: cluster.settings(),
         conflict_quarantine,
         writer: Writer::new(clients.ordinary.clone()),
-        events,
+        events: events.clone(),
         throttle: clients.throttle.clone(),
         metrics: controller_metrics,
     };
@@ -99,6 +102,10 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
 
     resign.cancel();
     while election.join_next().await.is_some() {}
+    // The next leader would not repeat these Events, and it does not wait for them.
+    if tokio::time::timeout(LAST_EVENTS_WITHIN, events.flushed()).await.is_err() {
+        warn!("exiting before all Events are written");
+    }
     info!("shutdown complete");
     interruption.unwrap_or(Ok(()))
 }

@@ -14,7 +14,7 @@ use k8s_openapi::api::events::v1 as api;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::api::PostParams;
 use kube::{Api, Client};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -49,6 +49,8 @@ pub struct EventCounters {
 #[derive(Debug, Clone)]
 pub struct Events {
     queue: mpsc::Sender<Event>,
+    /// The number of Events in the queue, including the one that is being written.
+    unfinished: watch::Sender<usize>,
     counters: Arc<EventCounters>,
 }
 
@@ -60,24 +62,32 @@ impl Events {
         let throttle = clients.throttle.clone();
         let (queue, mut waiting) = mpsc::channel(QUEUE_LENGTH);
         let counters = Arc::new(EventCounters::default());
+        let unfinished = watch::Sender::new(0);
 
-        let shared = Arc::clone(&counters);
+        let (shared, left) = (Arc::clone(&counters), unfinished.clone());
         tasks.spawn(async move {
             while let Some(event) = waiting.recv().await {
                 // Events are the least urgent requests for a busy API server.
                 throttle.passed().await;
                 write(&client, &reporter, event, &shared).await;
+                left.send_modify(|count| *count -= 1);
             }
             "events"
         });
-        Self { queue, counters }
+        Self { queue, unfinished, counters }
     }
 
     /// Puts the Event into the queue, or drops the Event if the queue is full. Never waits.
     pub fn send(&self, event: Event) {
-        if self.queue.try_send(event).is_err() {
-            self.counters.dropped.add_one();
-        }
+        let Ok(room) = self.queue.try_reserve() else { return self.counters.dropped.add_one() };
+        self.unfinished.send_modify(|count| *count += 1);
+        room.send(event);
+    }
+
+    /// Waits until each Event in the queue is written or dropped.
+    pub async fn flushed(&self) {
+        // This value has a sender, so the channel stays open.
+        let _ = self.unfinished.subscribe().wait_for(|count| *count == 0).await;
     }
 
     #[must_use]
@@ -271,7 +281,7 @@ mod tests {
     #[tokio::test]
     async fn events_beyond_the_queue_are_dropped_and_counted() {
         let (queue, _waiting) = mpsc::channel(2);
-        let events = Events { queue, counters: Arc::default() };
+        let events = Events { queue, unfinished: watch::Sender::new(0), counters: Arc::default() };
         for _ in 0..5 {
             events.send(warning(ObjectRef::Node("n1".into()), "m"));
         }

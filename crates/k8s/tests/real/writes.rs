@@ -317,8 +317,9 @@ async fn events_are_written() -> Result<()> {
     report(ObjectRef::Eip("reported-pool".into()), "three");
     report(ObjectRef::Service(ServiceId::new("no-such-namespace", "reported")), "four");
     report(service, &"x".repeat(5000));
-    crate::eventually("every Event", || events.counters().written.get() == 4 && events.counters().failed.get() == 1)
-        .await?;
+    events.flushed().await;
+    assert_eq!(events.counters().written.get(), 4);
+    assert_eq!(events.counters().failed.get(), 1);
 
     let api: Api<Event> = Api::namespaced(clients.ordinary.clone(), "default");
     let params = ListParams::default().fields("reason=NoFreeAddress,reportingController=ironlb-controller");
