@@ -68,6 +68,11 @@ impl Owners {
         self.current.iter().chain(self.former.keys()).map(|(vip, node)| (*vip, node))
     }
 
+    /// The vips that this node owns now.
+    pub fn owned_by(&self, node: &NodeName) -> impl Iterator<Item = IpAddr> {
+        self.current.iter().filter(move |(_, owner)| owner == node).map(|(vip, _)| *vip)
+    }
+
     /// When the next draining time ends.
     pub(crate) fn next_change(&self) -> Option<Timestamp> {
         self.former.values().min().copied()

@@ -77,8 +77,8 @@ pub struct Memory {
     tries: TryMemory,
     warnings: Warnings,
     sessions: KnownSessions,
-    /// The message of the last Events about OpenELB.
-    openelb_message: Option<String>,
+    /// The cause in the last Events about OpenELB, and whether they warned of exposed Services.
+    openelb_cause: Option<(RefusalCause, bool)>,
     /// The Eips that have an Event with this cause.
     warned_eips: BTreeSet<EipName>,
 }
@@ -105,7 +105,7 @@ impl Memory {
             tries: TryMemory::default(),
             warnings: Warnings::default(),
             sessions: KnownSessions::default(),
-            openelb_message: None,
+            openelb_cause: None,
             warned_eips: BTreeSet::new(),
         }
     }
@@ -283,7 +283,8 @@ impl Memory {
         due
     }
 
-    /// Sends an Event on each Eip that names the workloads of OpenELB to remove, once for each text.
+    /// Sends an Event on each Eip that names the workloads of OpenELB to remove, once for each cause. The names
+    /// of exposed Services cause no further Event, because tenants choose them.
     ///
     /// A condition would be a write on an object that OpenELB still manages. Services get no Event, because there may
     /// be 10,000 of them.
@@ -293,13 +294,15 @@ impl Memory {
             ([], what) => Some(RefusalCause::OpenElbAfterTakeOver { what: what.to_vec() }),
             (what, _) => Some(RefusalCause::OpenElbRunning { what: what.to_vec() }),
         };
-        let message = cause.map(|cause| format!("{}{cause}", warning_about_exposure(snapshot)));
-        if self.openelb_message != message {
-            self.openelb_message = message;
+        let exposure = warning_about_exposure(snapshot);
+        let cause = cause.map(|cause| (cause, !exposure.is_empty()));
+        if self.openelb_cause != cause {
+            self.openelb_cause = cause;
             self.warned_eips.clear();
         }
 
-        let Some(message) = &self.openelb_message else { return };
+        let Some((cause, _)) = &self.openelb_cause else { return };
+        let message = format!("{exposure}{cause}");
         for eip in snapshot.eips.values().filter(|eip| !self.warned_eips.contains(&eip.name)) {
             self.events.push(eip::event(eip, EventType::Warning, Reason::OpenElbRunning, message.clone()));
         }

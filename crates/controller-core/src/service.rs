@@ -202,12 +202,15 @@ fn address_events(service: &Service, verdict: &Verdict) -> Vec<Event> {
     let mut events = Vec::new();
     for address in &verdict.released {
         let mut message = format!("released address {address}");
+        let mut kind = EventType::Normal;
         if verdict.corrected.contains(address) {
             message.push_str(", because it is not in any node's subnet and the range of its Eip was corrected");
         } else if verdict.left_to_other_hosts.contains(address) {
-            message.push_str(", because a host outside the cluster uses it");
+            message
+                .push_str(", because a host outside the cluster uses it; restart the pods that have read this address");
+            kind = EventType::Warning;
         }
-        events.push(event(service, EventType::Normal, Reason::Released, message));
+        events.push(event(service, kind, Reason::Released, message));
     }
 
     for vip in verdict.vips.iter().filter(|vip| vip.is_new) {

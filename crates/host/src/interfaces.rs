@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::channel::mpsc::UnboundedReceiver;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Prefix};
+use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Prefix, is_link_local};
 use nix::net::if_::{if_indextoname, if_nametoindex};
 use rtnetlink::packet_core::NetlinkMessage;
 use rtnetlink::packet_route::RouteNetlinkMessage;
@@ -24,6 +24,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use crate::backoff::Backoff;
+use crate::route::Netlink;
 
 /// Messages within this time cause one reading. Chosen: longer than the kernel takes to send the few messages that one
 /// `ip` command causes.
@@ -38,8 +39,7 @@ const FIRST_DELAY: Duration = Duration::from_millis(100);
 const LONGEST_DELAY: Duration = Duration::from_secs(5);
 
 /// The longest time for one reading. It takes about 1 ms for 100 interfaces (measured), and seconds while many pods
-/// start and stop: the kernel has one lock for all of this. After this time the end of the list was lost, because the
-/// buffer of the socket was full.
+/// start and stop: the kernel has one lock for all of this.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why the kernel gave no list of the interfaces and their addresses.
@@ -55,7 +55,8 @@ pub enum ReadError {
 
 /// Changes of interfaces and addresses.
 struct Subscription {
-    handle: Handle,
+    /// The connection ends when this is dropped.
+    _handle: Handle,
     _connection: JoinSet<()>,
     messages: UnboundedReceiver<(NetlinkMessage<RouteNetlinkMessage>, SocketAddr)>,
 }
@@ -66,7 +67,7 @@ impl Subscription {
         let (connection, handle, messages) = new_multicast_connection(&groups)?;
         let mut tasks = JoinSet::new();
         tasks.spawn(connection);
-        Ok(Self { handle, _connection: tasks, messages })
+        Ok(Self { _handle: handle, _connection: tasks, messages })
     }
 
     /// Waits for a message. False if the connection has ended.
@@ -83,19 +84,20 @@ impl Subscription {
         }
         has_any
     }
+}
 
-    async fn read(&self) -> Result<Interfaces, ReadError> {
-        tokio::time::timeout(READ_TIMEOUT, read(&self.handle))
-            .await
-            .map_err(|_| ReadError::TimedOut)?
-            .map_err(ReadError::List)
-    }
+/// Uses a socket of its own. A notification has the sequence number of the program that caused it, so on the socket of
+/// the subscription it could pass for the end of a list.
+async fn read_now() -> Result<Interfaces, ReadError> {
+    let netlink = Netlink::connect().map_err(ReadError::Connect)?;
+    let reading = tokio::time::timeout(READ_TIMEOUT, read(&netlink.handle));
+    reading.await.map_err(|_| ReadError::TimedOut)?.map_err(ReadError::List)
 }
 
 /// Subscribes before it reads, so no change is missed.
 async fn subscribe() -> Result<(Subscription, Interfaces), ReadError> {
     let subscription = Subscription::open().map_err(ReadError::Connect)?;
-    let interfaces = subscription.read().await?;
+    let interfaces = read_now().await?;
     Ok((subscription, interfaces))
 }
 
@@ -145,7 +147,7 @@ async fn read_after_change(mut subscription: Subscription) -> Result<(Subscripti
     }
 
     subscription.debounce(DEBOUNCE).await;
-    let interfaces = subscription.read().await?;
+    let interfaces = read_now().await?;
     Ok((subscription, interfaces))
 }
 
@@ -197,6 +199,12 @@ fn log_changes(before: &Interfaces, after: &Interfaces) {
         if known.is_none_or(|known| known.up != interface.up || known.mac != interface.mac) {
             let mac = interface.mac.map(tracing::field::display);
             info!(iface = %name, index = interface.index, up = interface.up, mac, "interface changed");
+        }
+        // kube-proxy in IPVS mode has the addresses of all Services on an interface without ARP.
+        for lost in known.into_iter().filter(|known| !known.no_arp).flat_map(|known| &known.prefixes) {
+            if !interface.prefixes.contains(lost) && !is_link_local(lost) {
+                info!(iface = %name, address = %lost, "interface lost an address");
+            }
         }
     }
 

@@ -297,7 +297,8 @@ impl Lans {
             while let Some((header, packet)) = socket.read(context, reading, &mut self.batch, parse_packet) {
                 socket.probed.count(time, packet.claimed());
                 if let Some(address) = packet.claimed() {
-                    let frame = HostFrame { address, mac: packet.sender_mac(), kind: packet.kind(header.destination) };
+                    let kind = packet.kind(header.destination);
+                    let frame = HostFrame { address, mac: packet.sender_mac(), source: header.source, kind };
                     return Some(Heard::Host { interface: interface.clone(), frame });
                 }
             }

@@ -99,6 +99,8 @@ pub enum Output {
     Announce(BTreeSet<IpAddr>),
     /// A host outside the cluster uses this new vip, so this node does not claim it.
     Used(IpAddr, MacAddr),
+    /// The same again, about once a minute, so that the report does not expire.
+    StillUsed(IpAddr, MacAddr),
     /// That host has given up the vip.
     NoLongerUsed(IpAddr),
     /// The claims, the owners or the other speakers have changed.

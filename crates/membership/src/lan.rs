@@ -172,7 +172,7 @@ impl Lan {
         self.hear_any(now);
         self.members.hear_host(frame);
         self.own_link.hear(frame);
-        if frame.kind == FrameKind::Reply && self.prober.hear_reply(frame.address, frame.mac, node) {
+        if frame.kind == FrameKind::Reply && self.prober.hear_reply(frame, node) {
             return;
         }
 

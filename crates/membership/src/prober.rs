@@ -3,14 +3,14 @@
 //! A *series* has up to three probes for one address. Its caller repeats a `run_*_series` call at each step: the call
 //! queues the next probe when that is due, and returns the result at the end. [`Prober::take_probes`] has the queue.
 //!
-//! In IPv4, a broadcast for the address of another host has a source, so that the host sees no conflict. Proxy ARP or a
-//! switch may reply to it. So a reply counts only after a *confirmation*: a probe without a source to that MAC address.
+//! In IPv4, a request for the address of another host has a source, so that the host sees no conflict. Proxy ARP or a
+//! switch may reply to it. So a reply counts only after a *confirmation*: a probe without a source to its sender.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{MacAddr, NO_HOST_V4, NO_HOST_V6, NodeName, Probe, ProbeKind};
+use ironlb_model::{HostFrame, MacAddr, NO_HOST_V4, NO_HOST_V6, NodeName, Probe, ProbeKind};
 
 use crate::io::Probes;
 use crate::timing::AwakeTime;
@@ -38,7 +38,7 @@ const PERIODIC_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) const LINK_PROBE_INTERVAL: Duration = PERIODIC_PROBE_INTERVAL;
 
 /// The same for a vip that another host uses. Chosen: a host that misses requests for less than 3 s keeps its address.
-const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Further probes for silent nodes wait. Chosen: ARP inspection allows 15 frames a second, which includes the replies
 /// to four watchers. One death needs at most five.
@@ -98,6 +98,8 @@ pub(crate) struct Answers {
     pub(crate) nodes: BTreeMap<MacAddr, NodeName>,
     /// True if the last probe of an answer check had a source.
     pub(crate) had_source: bool,
+    /// True if the series has sent a confirmation.
+    pub(crate) had_confirmation: bool,
 }
 
 impl Answers {
@@ -125,15 +127,24 @@ impl Series {
     }
 }
 
+/// The confirmations of the replies that name one MAC address.
+#[derive(Debug, Clone, Copy)]
+struct Confirmation {
+    series: Series,
+    /// The receivers in turn: the sender of the reply, and the host that the reply names. A switch that replies for a
+    /// real host may do so from its own MAC address.
+    receivers: [MacAddr; 2],
+}
+
 /// The series for one vip, and its results so far.
 #[derive(Debug, Clone, Default)]
 struct VipSeries {
     series: Series,
     answers: Answers,
     last_probe: Option<Probe>,
-    /// True after a probe [`WITH_SOURCE`]. From then on, replies go to the next two fields and not to `answers`.
+    /// True after a probe with a source. From then on, replies go to the next two fields and not to `answers`.
     doubts_replies: bool,
-    confirmations: BTreeMap<MacAddr, Series>,
+    confirmations: BTreeMap<MacAddr, Confirmation>,
     replying_nodes: BTreeMap<MacAddr, NodeName>,
 }
 
@@ -144,9 +155,10 @@ impl VipSeries {
         if !self.series.is_complete() {
             return next_at;
         }
-        let is_open = |(host, one): (&MacAddr, &Series)| !one.is_complete() && !self.answers.hosts.contains(host);
+        let is_open = |host, series: Series| !series.is_complete() && !self.answers.hosts.contains(host);
         let latest = next_at + NEW_VIP_PROBE_INTERVAL;
-        let ends = self.confirmations.iter().map(|entry| if is_open(entry) { latest } else { entry.1.next_at });
+        let all = self.confirmations.iter();
+        let ends = all.map(|(host, one)| if is_open(host, one.series) { latest } else { one.series.next_at });
         ends.fold(next_at, AwakeTime::max).min(latest)
     }
 }
@@ -189,6 +201,8 @@ pub(crate) struct Prober {
     proxies: BTreeSet<MacAddr>,
     /// The times of the probes that count for [`KERNEL_PROBES_PER_SECOND`].
     recent_kernel_probes: Vec<AwakeTime>,
+    /// No series for a conflict sends a request before this time.
+    next_conflict_probe_at: AwakeTime,
     outgoing: Probes,
     /// These wait until `outgoing` has no other probe for their address.
     due_confirmations: BTreeMap<(IpAddr, MacAddr), ProbeKind>,
@@ -217,7 +231,8 @@ impl Prober {
     /// The next step of a series for a vip.
     pub(crate) fn deadline(&self) -> Option<AwakeTime> {
         let all = self.vips.values().flat_map(BTreeMap::values);
-        let steps = all.flat_map(|one| one.confirmations.values().map(|to| to.next_at).chain([one.next_step_at()]));
+        let confirmations = all.clone().flat_map(|one| one.confirmations.values().map(|to| to.series.next_at));
+        let steps = all.map(VipSeries::next_step_at).chain(confirmations).chain([self.next_conflict_probe_at]);
         steps.filter(|at| *at > self.now).min()
     }
 
@@ -235,8 +250,9 @@ impl Prober {
     }
 
     /// Takes a reply to a request with a source. Returns true if the reply must not go to [`Prober::hear`].
-    pub(crate) fn hear_reply(&mut self, address: IpAddr, host: MacAddr, node: Option<&NodeName>) -> bool {
-        if host == MacAddr::BROADCAST {
+    pub(crate) fn hear_reply(&mut self, frame: HostFrame, node: Option<&NodeName>) -> bool {
+        let HostFrame { address, mac: host, source, .. } = frame;
+        if host == MacAddr::BROADCAST || source == MacAddr::BROADCAST {
             return true;
         }
         if let Some((_, hosts)) = self.searches.get_mut(&address)
@@ -246,14 +262,18 @@ impl Prober {
             self.due_confirmations.insert((address, host), ProbeKind::Node);
         }
 
-        let mut all = self.vips.values_mut().filter_map(|vips| vips.get_mut(&address));
-        let Some(one) = all.find(|one| one.doubts_replies) else { return false };
+        let mut all = self.vips.iter_mut().filter_map(|(purpose, vips)| Some((*purpose, vips.get_mut(&address)?)));
+        let Some((purpose, one)) = all.find(|(_, one)| one.doubts_replies) else { return false };
         if let Some(node) = node {
             one.replying_nodes.insert(host, node.clone());
         } else if !self.proxies.contains(&host) && one.confirmations.len() < MAX_CONFIRMED_HOSTS {
-            let confirmation = one.confirmations.entry(host).or_default();
-            // A further reply gets only one more, because a proxy replies to each probe, and switches limit ARP.
-            confirmation.sent = confirmation.sent.min(PROBES_IN_A_SERIES - 1);
+            // A further reply gets only one more, because a proxy replies to each probe, and switches limit ARP. So does
+            // the known host of a conflict: if it has stopped answering, it may be testing its address by now.
+            let one_more = PROBES_IN_A_SERIES - 1;
+            let series = Series { sent: if purpose == Purpose::Conflict { one_more } else { 0 }, ..Series::default() };
+            let confirmation =
+                one.confirmations.entry(host).or_insert(Confirmation { series, receivers: [source, host] });
+            confirmation.series.sent = confirmation.series.sent.min(one_more);
         }
         true
     }
@@ -271,9 +291,12 @@ impl Prober {
             self.broadcast([no_host(address)], ProbeKind::Vip);
         }
 
-        for one in self.vips.values_mut().filter_map(|vips| vips.get_mut(&address)) {
-            if one.answers.hosts.insert(host) && one.confirmations.contains_key(&host) {
-                // A switch with ARP suppression may keep the broadcast for this address from a proxy.
+        for (purpose, vips) in &mut self.vips {
+            let Some(one) = vips.get_mut(&address) else { continue };
+            // A switch with ARP suppression may keep the broadcast for this address from a proxy. The host of a conflict
+            // has passed this test already.
+            if one.answers.hosts.insert(host) && one.confirmations.contains_key(&host) && *purpose != Purpose::Conflict
+            {
                 self.due_confirmations.insert((no_host(address), host), ProbeKind::Vip);
             }
             one.answers.nodes.extend(node.map(|node| (host, node.clone())));
@@ -328,7 +351,7 @@ impl Prober {
         let pause = if is_new { NEW_VIP_PROBE_INTERVAL } else { OWNER_PROBE_INTERVAL };
         let choose = |so_far: &VipSeries| match so_far.answers.outsider() {
             _ if !is_new || vip.is_ipv6() => WITHOUT_SOURCE,
-            Some(to) => Probe { to, kind: ProbeKind::Vip },
+            Some(to) => Probe { to, ..WITH_SOURCE },
             // A switch may reply from an old entry. Only a real owner also answers the probes that would poll it.
             None if counts_nodes && !so_far.replying_nodes.is_empty() => WITHOUT_SOURCE,
             None => WITH_SOURCE,
@@ -336,16 +359,35 @@ impl Prober {
         self.advance(Purpose::Claim, vip, pause, |_| false, choose)
     }
 
-    /// Begins or continues the series for a vip that `host` uses. At its end, returns true if the host has answered.
-    pub(crate) fn run_conflict_series(&mut self, vip: IpAddr, host: MacAddr) -> Option<bool> {
+    /// Begins or continues the series for a vip that `host` uses. Returns the answers at its end.
+    pub(crate) fn run_conflict_series(&mut self, vip: IpAddr, host: MacAddr) -> Option<Answers> {
         let has_answered = |answers: &Answers| answers.hosts.contains(&host);
-        let choose = |so_far: &VipSeries| match so_far.series.sent + 1 {
-            _ if vip.is_ipv6() => WITHOUT_SOURCE,
-            // The host has fallen silent, or unicast does not reach it.
-            PROBES_IN_A_SERIES => WITH_SOURCE,
-            _ => Probe { to: host, kind: ProbeKind::Vip },
+        let so_far = self.vips.get(&Purpose::Conflict).and_then(|vips| vips.get(&vip));
+        let needs_probe = so_far.is_none_or(|one| !one.series.is_complete() && !has_answered(&one.answers));
+        if needs_probe && self.now < self.next_conflict_probe_at {
+            return None;
+        }
+
+        let mut has_probed = false;
+        let choose = |so_far: &VipSeries| {
+            has_probed = true;
+            match so_far.series.sent + 1 {
+                _ if vip.is_ipv6() => WITHOUT_SOURCE,
+                // The host has fallen silent, or another one answers for it.
+                PROBES_IN_A_SERIES => WITH_SOURCE,
+                _ => Probe { to: host, ..WITH_SOURCE },
+            }
         };
-        self.advance(Purpose::Conflict, vip, CONFLICT_PROBE_INTERVAL, has_answered, choose).as_ref().map(has_answered)
+        let answers = self.advance(Purpose::Conflict, vip, CONFLICT_PROBE_INTERVAL, has_answered, choose);
+        if has_probed {
+            self.next_conflict_probe_at = self.now + self.periodic_interval();
+        }
+        answers
+    }
+
+    /// True if this host has answered in a series for a conflict that has not ended yet.
+    pub(crate) fn has_conflict_answer_of(&self, host: MacAddr) -> bool {
+        self.vips.get(&Purpose::Conflict).is_some_and(|vips| vips.values().any(|one| one.answers.hosts.contains(&host)))
     }
 
     /// The number of series of [`Prober::run_conflict_series`] that together have the rate of periodic probes.
@@ -403,7 +445,7 @@ impl Prober {
         let probe = choose(one);
         one.series = one.series.with_probe(self.now + pause);
         one.last_probe = Some(probe);
-        one.doubts_replies |= probe == WITH_SOURCE;
+        one.doubts_replies |= probe.kind == WITH_SOURCE.kind;
         match purpose {
             // A claim looks for proxy ARP with each probe. It cannot wait for a further one, because some proxies answer
             // late on purpose.
@@ -419,12 +461,21 @@ impl Prober {
 
     /// Queues the confirmations that are due, as far as their addresses have no other probe.
     fn confirm_replies(&mut self) {
-        for (vip, one) in self.vips.values_mut().flatten() {
-            for (host, confirmation) in &mut one.confirmations {
-                if self.now >= confirmation.next_at && !confirmation.is_complete() && !one.answers.hosts.contains(host)
-                {
-                    *confirmation = confirmation.with_probe(self.now + CONFIRMATION_INTERVAL);
-                    self.due_confirmations.insert((*vip, *host), ProbeKind::Vip);
+        // With its request, a confirmation takes so long that no second has a sixth frame.
+        let conflict_pause = self.periodic_interval() * 3 / 2;
+        for (purpose, vips) in &mut self.vips {
+            for (vip, one) in vips {
+                for (host, Confirmation { series, receivers }) in &mut one.confirmations {
+                    if self.now < series.next_at || series.is_complete() || one.answers.hosts.contains(host) {
+                        continue;
+                    }
+                    *series = series.with_probe(self.now + CONFIRMATION_INTERVAL);
+                    self.due_confirmations.insert((*vip, receivers[0]), ProbeKind::Vip);
+                    receivers.reverse();
+                    one.answers.had_confirmation = true;
+                    if *purpose == Purpose::Conflict {
+                        self.next_conflict_probe_at = self.next_conflict_probe_at + conflict_pause;
+                    }
                 }
             }
         }
@@ -452,212 +503,4 @@ impl Prober {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::net::Ipv4Addr;
-
-    use super::*;
-    use crate::timing::{RESTART_GRACE_PERIOD, Timing};
-
-    const VIP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
-
-    /// Probes a new vip. Each host answers for its addresses. Checks the time that the series needs, and returns the
-    /// hosts that use the vip.
-    fn probe(prober: &mut Prober, hosts: &[(MacAddr, &[IpAddr])]) -> Vec<MacAddr> {
-        let began = prober.now();
-        loop {
-            let answers = prober.run_claim_series(VIP, true, false);
-            for address in prober.take_probes().into_keys() {
-                let answering = hosts.iter().filter(|(_, addresses)| addresses.contains(&address));
-                answering.for_each(|(host, _)| prober.hear(address, *host, None));
-            }
-            if let Some(answers) = answers {
-                assert_eq!(prober.now().since(began), NEW_VIP_PROBE_TIME, "{hosts:?}");
-                return answers.hosts.into_iter().collect();
-            }
-            prober.set_time(prober.now() + Duration::from_millis(25));
-        }
-    }
-
-    #[test]
-    fn a_thousand_new_vips_are_probed_one_after_another() {
-        let (mut prober, mut frames) = (Prober::default(), 0);
-        let mut left: BTreeSet<IpAddr> = (0..1000_u32).map(|n| IpAddr::from(n.to_be_bytes())).collect();
-        for millis in (0..12_000_u16).step_by(25) {
-            prober.set_time(AwakeTime::from_millis(millis.into()));
-            left.retain(|vip| prober.run_claim_series(*vip, true, false).is_none());
-            frames += prober.take_probes().keys().filter(|address| !NO_HOST.contains(address)).count();
-            assert!(frames <= usize::from(100 * (1 + millis / 300)), "{frames} frames after {millis} ms");
-        }
-        assert!(left.is_empty(), "{} vips are left", left.len());
-    }
-
-    #[test]
-    fn a_host_that_answers_for_the_vip_uses_it() {
-        let (host, proxy) = (MacAddr([2; 6]), MacAddr([4; 6]));
-        let (prober, every) = (&mut Prober::default(), [VIP, NO_HOST[0]]);
-
-        assert_eq!(probe(prober, &[]), []);
-        assert_eq!(probe(prober, &[(host, &[VIP])]), [host]);
-        assert_eq!(probe(prober, &[(proxy, &every)]), [], "proxy ARP");
-        assert_eq!(probe(prober, &[(proxy, &every), (host, &[VIP])]), [host]);
-        assert_eq!(probe(prober, &[(proxy, &[VIP])]), [proxy], "proxy ARP is off now");
-    }
-
-    /// A host that replies to each request with a source.
-    #[derive(Clone, Copy, Default)]
-    struct Replier {
-        mac: u8,
-        is_node: bool,
-        delay_millis: u64,
-        /// It answers unicast probes for these addresses, except the first `lost` ones.
-        has: &'static [IpAddr],
-        lost: usize,
-    }
-
-    struct Outcome {
-        answers: Answers,
-        millis: u64,
-        /// The probes for the vip, each with its time.
-        probes: Vec<(u64, Probe)>,
-    }
-
-    /// Probes a new vip behind a switch that drops broadcasts without a source.
-    fn claim_beside(hosts: &[Replier], counts_nodes: bool) -> Outcome {
-        let (mut prober, mut hosts, mut probes) = (Prober::default(), hosts.to_vec(), Vec::new());
-        for millis in 0..2000 {
-            prober.set_time(AwakeTime::from_millis(millis));
-            for host in hosts.iter().filter(|host| millis > host.delay_millis) {
-                if probes.contains(&(millis - host.delay_millis - 1, WITH_SOURCE)) {
-                    prober.hear_reply(VIP, MacAddr([host.mac; 6]), host.is_node.then_some(&"n2".into()));
-                }
-            }
-            if let Some(answers) = prober.run_claim_series(VIP, true, counts_nodes) {
-                return Outcome { answers, millis, probes };
-            }
-
-            let batches = std::iter::from_fn(|| Some(prober.take_probes()).filter(|batch| !batch.is_empty()));
-            let mut sent: Vec<_> = batches.flatten().collect();
-            probes.extend(sent.iter().filter(|(address, _)| *address == VIP).map(|(_, probe)| (millis, *probe)));
-            sent.retain(|(_, probe)| probe.kind == ProbeKind::Vip);
-            for (address, probe) in sent {
-                let Some(host) = hosts.iter_mut().find(|host| probe.to == MacAddr([host.mac; 6])) else { continue };
-                if host.lost == 0 && host.has.contains(&address) {
-                    prober.hear(address, probe.to, None);
-                }
-                host.lost = host.lost.saturating_sub(1);
-            }
-        }
-        panic!("the series does not end");
-    }
-
-    #[test]
-    fn only_a_confirmed_reply_is_a_conflict_and_only_an_open_confirmation_delays_the_claim() {
-        struct Row {
-            name: &'static str,
-            hosts: Vec<Replier>,
-            is_used: bool,
-            is_delayed: bool,
-        }
-        let host = Replier { mac: 4, has: &[VIP], ..Replier::default() };
-        let proxy = Replier { mac: 2, ..Replier::default() };
-        let late = |replier| Replier { delay_millis: 850, ..replier };
-        let for_all = Replier { has: &[VIP, NO_HOST[0]], ..proxy };
-        let rows = [
-            Row { name: "no reply", hosts: vec![], is_used: false, is_delayed: false },
-            Row { name: "a host", hosts: vec![host], is_used: true, is_delayed: false },
-            Row { name: "lost frames", hosts: vec![Replier { lost: 4, ..host }], is_used: true, is_delayed: false },
-            Row {
-                name: "a slow host",
-                hosts: vec![late(Replier { lost: 2, ..host })],
-                is_used: true,
-                is_delayed: true,
-            },
-            Row { name: "a proxy", hosts: vec![proxy], is_used: false, is_delayed: false },
-            Row { name: "a slow proxy", hosts: vec![late(proxy)], is_used: false, is_delayed: true },
-            Row { name: "a proxy and a host", hosts: vec![proxy, host], is_used: true, is_delayed: false },
-            Row { name: "a proxy that confirms", hosts: vec![for_all], is_used: false, is_delayed: false },
-            Row { name: "a slow one that confirms", hosts: vec![late(for_all)], is_used: false, is_delayed: false },
-            Row { name: "a node", hosts: vec![Replier { is_node: true, ..host }], is_used: false, is_delayed: false },
-        ];
-
-        for Row { name, hosts, is_used, is_delayed } in rows {
-            let Outcome { answers, millis, probes } = claim_beside(&hosts, false);
-
-            assert_eq!(answers.outsider(), is_used.then_some(MacAddr([host.mac; 6])), "{name}");
-            assert_eq!(millis > 900, is_delayed, "{name}: {millis} ms");
-            assert!(millis <= 1200, "{name}: {millis} ms");
-            assert!(probes.iter().all(|(_, probe)| *probe != WITHOUT_SOURCE), "{name}: {probes:?}");
-        }
-    }
-
-    #[test]
-    fn a_host_gets_its_confirmation_at_once_and_then_all_probes() {
-        let to_host = Probe { to: MacAddr([4; 6]), kind: ProbeKind::Vip };
-
-        let outcome = claim_beside(&[Replier { mac: 4, has: &[VIP], ..Replier::default() }], false);
-
-        assert_eq!(outcome.probes, [(0, WITH_SOURCE), (1, to_host), (300, to_host), (600, to_host)]);
-    }
-
-    #[test]
-    fn a_node_gets_no_confirmation() {
-        let outcome = claim_beside(&[Replier { mac: 4, is_node: true, ..Replier::default() }], false);
-
-        assert_eq!(outcome.probes, [0, 300, 600].map(|millis| (millis, WITH_SOURCE)));
-    }
-
-    #[test]
-    fn without_hellos_an_old_entry_of_a_switch_is_no_owner() {
-        let entry = Replier { mac: 4, is_node: true, ..Replier::default() };
-
-        assert_eq!(claim_beside(&[entry], true).answers, Answers::default());
-
-        let after_the_last_probe = claim_beside(&[Replier { delay_millis: 700, ..entry }], true);
-        assert_eq!(after_the_last_probe.answers.nodes.len(), 1, "the node may just have claimed the vip");
-    }
-
-    #[test]
-    fn each_host_that_replies_for_a_node_gets_one_confirmation() {
-        let (node, hosts) = (IpAddr::from([192, 0, 2, 1]), [MacAddr([2; 6]), MacAddr([4; 6])]);
-        let mut prober = Prober::default();
-        prober.search_node(node, MacAddr::BROADCAST);
-        prober.take_probes();
-
-        for to in hosts.into_iter().chain([MacAddr::BROADCAST]) {
-            prober.hear_reply(node, to, None);
-        }
-
-        for to in hosts {
-            assert_eq!(prober.take_probes(), [(node, Probe { to, kind: ProbeKind::Node })].into());
-            prober.hear_reply(node, to, None);
-        }
-        assert_eq!(prober.take_probes(), Probes::new());
-    }
-
-    #[test]
-    fn gateways_and_the_link_test_get_probes_with_a_source() {
-        let [gateway, silent, watched] = [1, 2, 3].map(|last| IpAddr::from([192, 0, 2, last]));
-        let others = OtherHosts { gateways: &[gateway].into(), living_node: None };
-        let target = KernelTarget { mac: MacAddr([2; 6]), addresses: &[silent], others };
-        let mut prober = Prober::default();
-
-        prober.probe_link(silent, target.mac);
-        prober.probe_link(watched, MacAddr([4; 6]));
-        prober.probe_node(target, Also::Gateways);
-        prober.run_claim_series(VIP, true, false);
-
-        let probes = prober.take_probes();
-        assert_eq!(probes[&gateway].kind, ProbeKind::Link);
-        assert_eq!(probes[&watched].kind, ProbeKind::Link);
-        assert_eq!(probes[&silent].kind, ProbeKind::Node, "a switch could answer a probe with a source");
-        assert_eq!(probes[&VIP].kind, ProbeKind::NewVip);
-    }
-
-    #[test]
-    fn the_kernel_is_probed_before_a_speaker_has_restarted() {
-        assert!(
-            Timing::default().silence_timeout() + u32::from(PROBES_IN_A_SERIES) * KERNEL_PROBE_INTERVAL
-                < RESTART_GRACE_PERIOD
-        );
-    }
-}
+mod tests;

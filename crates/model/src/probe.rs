@@ -22,8 +22,8 @@ pub struct Probe {
 /// What a probe is for, which decides its source address (`docs/design/membership.md#probes`).
 ///
 /// Some filters drop a probe without a source. But proxy ARP and some switches answer a probe with a source, even if
-/// the address has no host. A broadcast without a source can harm the host: dhcpcd gives up its address after two of
-/// them in 10 s.
+/// the address has no host. A probe without a source can harm the host: dhcpcd gives up its address after two such
+/// broadcasts in 10 s, and NetworkManager after any such probe while it tests the address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeKind {
     /// For a vip. It has no source.
@@ -77,6 +77,8 @@ pub struct HostFrame {
     pub address: IpAddr,
     /// The MAC address that the frame gives for it.
     pub mac: MacAddr,
+    /// The Ethernet source. It differs from `mac` if one host answers for another, as with OpenELB 0.5.
+    pub source: MacAddr,
     /// What the frame can prove.
     pub kind: FrameKind,
 }

@@ -9,7 +9,7 @@ use ironlb_model::{
     ReportedInterface, RoutingNumbers, ServiceMap, SpeakerReport, Timestamp, is_link_local, is_subnet,
 };
 
-use crate::{NodeProbes, Placement};
+use crate::{LostAddresses, NodeProbes, Placement};
 
 /// The nodes whose hellos have stopped, each with the interfaces of this node on which they have.
 pub type LostNodes = BTreeMap<NodeName, BTreeMap<InterfaceName, LostHellos>>;
@@ -88,6 +88,7 @@ pub struct RuleInputs<'a> {
     /// The mark for which kube-proxy masquerades. `None` if it is unknown, or if pod failover is turned off.
     pub masquerade_mark: Option<u32>,
     pub probes: &'a NodeProbes,
+    pub lost_addresses: &'a LostAddresses,
     pub numbers: RoutingNumbers,
     pub draining: ConnectionDraining,
 }
@@ -101,6 +102,13 @@ impl RuleInputs<'_> {
     pub(crate) fn all_prefixes(&self, nic: &Interface) -> Vec<Prefix> {
         let reported = self.report.interfaces.iter().filter(|own| own.name == nic.name);
         nic.prefixes.iter().chain(reported.flat_map(|own| &own.on_link_prefixes)).copied().collect()
+    }
+
+    /// The prefixes that this interface has just lost. Its report still has them while it has no carrier.
+    pub(crate) fn lost_prefixes(&self, nic: &Interface) -> impl Iterator<Item = Prefix> {
+        let down = self.report.interfaces.iter().filter(|own| !own.up && own.name == nic.name);
+        let lost = self.lost_addresses.of(&self.report.node).filter(|(name, _)| **name == nic.name);
+        down.flat_map(|own| &own.prefixes).copied().chain(lost.map(|(_, prefix)| prefix))
     }
 
     /// The vips for pod failover and for the checks of paths.

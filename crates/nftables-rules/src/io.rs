@@ -153,6 +153,8 @@ pub enum Output {
     PathProbe(PathProbe),
     /// End the exceptions from SYN retry.
     ForgetSlowPods,
+    /// Delete the conntrack entries of the closed TCP connections to these vips. Do not wait for that.
+    DeleteClosedConnections(BTreeSet<IpAddr>),
     /// Remove the tables of pod failover, and leave the routes to the next speaker.
     StandBy,
     RemoveTables,

@@ -23,7 +23,7 @@ mod placement;
 mod plan;
 mod pod_failover;
 
-pub use draining::{NodeProbes, PathChecks};
+pub use draining::{LostAddresses, NodeProbes, PathChecks};
 pub use inputs::{ConnectionDraining, Incarnations, LostNodes, OwnReport, ProxyMode, RuleInputs};
 pub use io::{Accepted, Facts, Frame, Input, Output, ProxySettings, RuleDecision, RuleSettings, Sockets, Status};
 pub use machine::{CHECK_INTERVAL, RulesMachine};

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use ironlb_model::{InterfaceName, IpFamily, MacAddr, ProbeTag, Reducer, ServiceMap, Timestamp};
 
+use crate::draining::Moves;
 use crate::io::{Accepted, Facts, Frame, Input, Output, RuleDecision, RuleSettings, Sockets, Status};
 use crate::missing::Obstacles;
 use crate::node_macs::NodeMacs;
 use crate::pod_failover::{DueProbes, StartedProbes};
 use crate::{
-    ChosenPods, ConnectionDraining, DeadNodes, NodeProbes, ObservedPods, PathChecks, Placement, PodRules, ProxyMode,
-    RuleInputs, RulePlan,
+    ChosenPods, ConnectionDraining, DeadNodes, LostAddresses, NodeProbes, ObservedPods, PathChecks, Placement,
+    PodRules, ProxyMode, RuleInputs, RulePlan,
 };
 
 /// How often the counters are read, and the sysctls and the mode of kube-proxy while they are unknown. Chosen: after a
@@ -37,6 +38,8 @@ enum Timer {
     DeadNodesUpdate,
     ObservedPodsUpdate,
     PathProbes,
+    LostAddressesUpdate,
+    ClosedConnections,
 }
 
 /// The senders of ARP and NDP probes. They share their sockets, but count missing answers differently.
@@ -71,6 +74,8 @@ pub struct RulesMachine {
     observed_pods: ObservedPods,
     chosen_pods: ChosenPods,
     path_checks: PathChecks,
+    lost_addresses: LostAddresses,
+    moves: Moves,
     ring_probes: NodeProbes,
     node_macs: NodeMacs,
     ring_nodes: BTreeSet<(InterfaceName, IpAddr)>,
@@ -99,6 +104,8 @@ impl RulesMachine {
             observed_pods: ObservedPods::default(),
             chosen_pods: ChosenPods::default(),
             path_checks: PathChecks::default(),
+            lost_addresses: LostAddresses::default(),
+            moves: Moves::default(),
             ring_probes: NodeProbes::default(),
             node_macs: NodeMacs::default(),
             ring_nodes: BTreeSet::new(),
@@ -142,6 +149,14 @@ impl RulesMachine {
             Timer::Ping => self.outputs.push_back(Output::Read(Sockets::Pings)),
             Timer::PathProbes => self.outputs.push_back(Output::Read(Sockets::PathProbes)),
             Timer::DeadNodesUpdate | Timer::ObservedPodsUpdate => self.load(now),
+            Timer::LostAddressesUpdate => {
+                self.lost_addresses.expire(now);
+                self.load(now);
+            }
+            Timer::ClosedConnections => {
+                let vips = self.moves.take_due(now);
+                self.outputs.extend((!vips.is_empty()).then_some(Output::DeleteClosedConnections(vips)));
+            }
         }
     }
 
@@ -183,6 +198,8 @@ impl RulesMachine {
             (self.dead_nodes.update_at(), Timer::DeadNodesUpdate),
             (self.observed_pods.update_at(), Timer::ObservedPodsUpdate),
             (self.path_checks.poll_timeout(), Timer::PathProbes),
+            (self.lost_addresses.next_end(), Timer::LostAddressesUpdate),
+            (self.moves.due_at(), Timer::ClosedConnections),
         ];
         timers.into_iter().filter_map(|(at, timer)| Some((at?, timer))).min()
     }
@@ -212,6 +229,7 @@ impl RulesMachine {
         self.remove_at = Some(now + KEPT_FOR);
         self.dead_nodes = DeadNodes::default();
         self.observed_pods = ObservedPods::default();
+        self.lost_addresses = LostAddresses::default();
         self.status.avoided.clear();
         self.outputs.push_back(Output::StandBy);
     }
@@ -336,6 +354,7 @@ impl RulesMachine {
     fn load_if_changed(&mut self, now: Timestamp) {
         let Facts { decision: Some(decision), pods, proxy, proxy_change, boot_time } = &self.facts else { return };
         let placements = self.placements.update(&decision.snapshot.services, pods, Placement::of);
+        self.lost_addresses.update(decision, now);
         let inputs = RuleInputs {
             snapshot: &decision.snapshot,
             placements: &placements,
@@ -351,6 +370,7 @@ impl RulesMachine {
             proxy: proxy.mode,
             masquerade_mark: if self.settings.pod_failover { proxy.masquerade_mark } else { None },
             probes: &self.ring_probes,
+            lost_addresses: &self.lost_addresses,
             numbers: self.settings.numbers,
             draining: self.settings.draining,
         };
@@ -371,6 +391,8 @@ impl RulesMachine {
             let mut plan = inputs.plan();
             pod_rules.add_to(&mut plan.rules);
             self.observed_pods.spare_others(&mut plan.rules, now);
+            self.moves.update(&inputs, &plan, now);
+            self.lost_addresses.set_planned(&plan);
             self.outputs.push_back(Output::Load(plan));
         }
         self.planned = Some(Planned { decision: Arc::clone(decision), placements, pod_rules });

@@ -70,7 +70,12 @@ impl RuleInputs<'_> {
     }
 
     fn rules_for_vips(&self, vips: &[Vip<'_>], family: IpFamily, plan: &mut RulePlan) -> Rules {
-        let external = self.external_interfaces();
+        let mut external = self.external_interfaces();
+        for nic in self.interfaces.by_name.values() {
+            if self.lost_addresses.keeps_rules(&self.report.node, nic) && !external.contains(&nic) {
+                external.push(nic);
+            }
+        }
         let forwards = self.draining != ConnectionDraining::Never && self.proxy != ProxyMode::Unknown;
         // An old snapshot may lack ports that are open now.
         let rejects = self.is_current && !external.is_empty();

@@ -27,6 +27,7 @@ struct Node0 {
     is_current: bool,
     proxy: ProxyMode,
     probes: NodeProbes,
+    lost_addresses: LostAddresses,
 }
 
 /// What the rules get of a site.
@@ -63,7 +64,14 @@ impl Node0 {
             ..LocalView::new(node_name(0))
         };
         view.interfaces.by_name.values_mut().zip(1..).for_each(|(nic, index)| nic.index = index);
-        Self { site, view, is_current: true, proxy: ProxyMode::Netfilter, probes: NodeProbes::default() }
+        Self {
+            site,
+            view,
+            is_current: true,
+            proxy: ProxyMode::Netfilter,
+            probes: NodeProbes::default(),
+            lost_addresses: LostAddresses::default(),
+        }
     }
 
     fn bgp(nodes: u32) -> Self {
@@ -114,7 +122,7 @@ impl Node0 {
     }
 
     fn inputs<'a>(&'a self, Decided { snapshot, placements, step, report }: &'a Decided) -> RuleInputs<'a> {
-        let Self { ref view, is_current, proxy, ref probes, .. } = *self;
+        let Self { ref view, is_current, proxy, ref probes, ref lost_addresses, .. } = *self;
         let interfaces = &view.interfaces;
         RuleInputs {
             snapshot,
@@ -131,6 +139,7 @@ impl Node0 {
             interfaces,
             proxy,
             probes,
+            lost_addresses,
             numbers: RoutingNumbers::DEFAULT,
             draining: ConnectionDraining::Auto,
         }

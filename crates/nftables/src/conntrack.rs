@@ -1,4 +1,4 @@
-//! Deletes the conntrack entries that keep clients with dead pods. The numbers are from
+//! Deletes the conntrack entries that keep clients with dead pods, and those of closed connections. The numbers are from
 //! `linux/netfilter/nfnetlink_conntrack.h`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,8 +9,8 @@ use std::os::fd::{AsRawFd as _, OwnedFd};
 use ironlb_model::{FailoverPort, IpFamily, Outage, Port, Transport};
 use netlink_packet_core::{DefaultNla, NLM_F_ACK, NLM_F_DUMP, NetlinkPayload, Nla as _};
 use netlink_packet_netfilter::conntrack::{
-    ConntrackAttribute as Attribute, ConntrackMessage, ConntrackMessageType, IPTuple, ProtoTuple, Protocol, Status,
-    Tuple,
+    ConntrackAttribute as Attribute, ConntrackMessage, ConntrackMessageType, IPTuple, ProtoInfo, ProtoInfoTCP,
+    ProtoTuple, Protocol, Status, Tuple,
 };
 use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner};
 use nix::sys::socket::{MsgFlags, send};
@@ -34,6 +34,9 @@ const CTA_FILTER_ORIG_FLAGS: u16 = 1;
 const FILTER_BY_PROTOCOL: u32 = 1 << 3;
 
 const DNS_PORT: u16 = 53;
+
+/// `TCP_CONNTRACK_TIME_WAIT` in `nf_conntrack_tcp.h`.
+const TIME_WAIT: u8 = 7;
 
 /// The UDP flows and unanswered SYNs of one family that must get another pod. No rule can do that, because NAT applies
 /// only to the first packet of a flow.
@@ -128,29 +131,16 @@ impl DeadFlows {
     }
 
     fn delete_of(&self, transport: Transport) -> io::Result<usize> {
-        // A socket can do nothing else during a dump, and clients decide how many entries there are to keep.
-        let (dump, deletions) = (open_socket()?, open_socket()?);
-        self.request(&dump, list_entries(transport), NLM_F_DUMP)?;
-
-        let mut deleted = 0;
-        let mut buffer = vec![0; LONGEST_REPLY];
-        loop {
-            for reply in receive(&dump, &mut buffer)? {
-                let NetlinkPayload::InnerMessage(message) = reply else { return Ok(deleted) };
-                if let NetfilterMessageInner::Conntrack(ConntrackMessage::New(entry)) = message.inner
-                    && self.is_dead(transport, &entry)
-                {
-                    deleted += usize::from(self.delete_entry(&deletions, entry, &mut buffer)?);
-                }
-            }
-        }
+        let mut table = Conntrack::open(self.family)?;
+        table.delete_listed(list_entries(transport, transport != Transport::Udp), |_, entry| {
+            Ok(self.is_dead(transport, entry))
+        })
     }
 
     fn is_dead(&self, transport: Transport, entry: &[Attribute]) -> bool {
-        let (mut service, mut pod, mut status) = (None, None, None);
+        let (service, mut pod, mut status) = (original_destination(transport, entry), None, None);
         for attribute in entry {
             match attribute {
-                Attribute::CtaTupleOrig(tuple) => service = ends(transport, tuple).map(|(_, destination)| destination),
                 Attribute::CtaTupleReply(tuple) => pod = ends(transport, tuple).map(|(source, _)| source),
                 Attribute::CtaStatus(bits) => status = Some(*bits),
                 _ => {}
@@ -160,35 +150,112 @@ impl DeadFlows {
         let port = Port { transport, number: service.port() };
         self.scopes.get(&(service.ip(), port, pod)).is_some_and(|scope| scope.includes(status))
     }
+}
 
-    /// Returns false if the entry is gone already. `entry` must have its original tuple: a request without a tuple
-    /// deletes all entries of the node.
-    fn delete_entry(&self, socket: &OwnedFd, mut entry: Vec<Attribute>, buffer: &mut [u8]) -> io::Result<bool> {
-        // With the ID, the kernel keeps a newer entry of the same flow.
-        entry.retain(|part| matches!(part, Attribute::CtaTupleOrig(_)) || [CTA_ID, CTA_ZONE].contains(&part.kind()));
-        self.request(socket, ConntrackMessage::Delete(entry), NLM_F_ACK)?;
-        match receive(socket, buffer) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            result => result.map(|_| true),
+/// Deletes the TCP entries in the state `TIME_WAIT` whose original destination is one of these vips, in the network
+/// namespace of this thread. Returns their number. This reads all TCP entries of the vips' families.
+///
+/// # Errors
+/// The administrator must act: the process lacks `NET_ADMIN`, or the kernel lacks `NF_CT_NETLINK`.
+pub fn delete_closed_connections(vips: &BTreeSet<IpAddr>) -> io::Result<usize> {
+    let is_closed = |entry: &[Attribute]| {
+        let has_state =
+            |info: &ProtoInfo| matches!(info, ProtoInfo::TCP(tcp) if tcp.contains(&ProtoInfoTCP::State(TIME_WAIT)));
+        entry.iter().any(|part| matches!(part, Attribute::CtaProtoInfo(infos) if infos.iter().any(has_state)))
+            && original_destination(Transport::Tcp, entry).is_some_and(|service| vips.contains(&service.ip()))
+    };
+
+    let mut deleted = 0;
+    for family in BTreeSet::from_iter(vips.iter().copied().map(IpFamily::of)) {
+        // A new connection with the same ports replaces the entry, and the kernel often gives it the same ID. The list
+        // can be milliseconds old, so each entry is read again just before its deletion.
+        deleted += Conntrack::open(family)?.delete_listed(list_entries(Transport::Tcp, false), |table, entry| {
+            Ok(is_closed(entry)
+                && table.ask(ConntrackMessage::Get(key_of(entry)), 0)?.is_some_and(|now| is_closed(&now)))
+        })?;
+    }
+    Ok(deleted)
+}
+
+/// A socket for requests about single entries of one family.
+struct Conntrack {
+    family: IpFamily,
+    socket: OwnedFd,
+    buffer: Vec<u8>,
+}
+
+impl Conntrack {
+    fn open(family: IpFamily) -> io::Result<Self> {
+        Ok(Self { family, socket: open_socket()?, buffer: vec![0; LONGEST_REPLY] })
+    }
+
+    /// Deletes the entries of this list for which `is_stale` is true, and returns their number.
+    fn delete_listed(
+        &mut self,
+        list: ConntrackMessage,
+        is_stale: impl Fn(&mut Self, &[Attribute]) -> io::Result<bool>,
+    ) -> io::Result<usize> {
+        // A socket can do nothing else during a dump, and clients decide how many entries there are to keep.
+        let mut dump = Self::open(self.family)?;
+        dump.send(list, NLM_F_DUMP)?;
+
+        let mut deleted = 0;
+        loop {
+            for reply in receive(&dump.socket, &mut dump.buffer)? {
+                let Some(entry) = entry_in(reply) else { return Ok(deleted) };
+                if is_stale(self, &entry)? {
+                    deleted += usize::from(self.ask(ConntrackMessage::Delete(key_of(&entry)), NLM_F_ACK)?.is_some());
+                }
+            }
         }
     }
 
-    fn request(&self, socket: &OwnedFd, message: ConntrackMessage, flags: u16) -> io::Result<()> {
+    /// The entry in the reply, which is empty for an acknowledgment. `None` if the entry is gone already.
+    fn ask(&mut self, message: ConntrackMessage, flags: u16) -> io::Result<Option<Vec<Attribute>>> {
+        self.send(message, flags)?;
+        match receive(&self.socket, &mut self.buffer) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            replies => Ok(Some(replies?.into_iter().find_map(entry_in).unwrap_or_default())),
+        }
+    }
+
+    fn send(&self, message: ConntrackMessage, flags: u16) -> io::Result<()> {
         let header = NetfilterHeader::new(family_number(self.family).into(), 0, 0);
         let mut bytes = Vec::new();
         encode_request(NetfilterMessage::new(header, message), flags, &mut bytes);
-        send(socket.as_raw_fd(), &bytes, MsgFlags::empty())?;
+        send(self.socket.as_raw_fd(), &bytes, MsgFlags::empty())?;
         Ok(())
     }
 }
 
+fn entry_in(reply: NetlinkPayload<NetfilterMessage>) -> Option<Vec<Attribute>> {
+    let NetlinkPayload::InnerMessage(message) = reply else { return None };
+    let NetfilterMessageInner::Conntrack(ConntrackMessage::New(entry)) = message.inner else { return None };
+    Some(entry)
+}
+
+/// What identifies an entry in a request. `entry` must have its original tuple: a deletion without a tuple deletes all
+/// entries of the node. With the ID, the kernel normally keeps a newer entry of the same flow.
+fn key_of(entry: &[Attribute]) -> Vec<Attribute> {
+    let is_key =
+        |part: &&Attribute| matches!(part, Attribute::CtaTupleOrig(_)) || [CTA_ID, CTA_ZONE].contains(&part.kind());
+    entry.iter().filter(is_key).cloned().collect()
+}
+
+fn original_destination(transport: Transport, entry: &[Attribute]) -> Option<SocketAddr> {
+    entry.iter().find_map(|part| match part {
+        Attribute::CtaTupleOrig(tuple) => ends(transport, tuple).map(|(_, destination)| destination),
+        _ => None,
+    })
+}
+
 /// The typed attributes of `netlink-packet-netfilter` cannot mark the filter as nested, which the kernel requires.
-fn list_entries(transport: Transport) -> ConntrackMessage {
+fn list_entries(transport: Transport, only_unanswered: bool) -> ConntrackMessage {
     let protocol = nested(CTA_TUPLE_PROTO, &[DefaultNla::new(CTA_PROTO_NUM, vec![protocol(transport).into()])]);
     let by_protocol = DefaultNla::new(CTA_FILTER_ORIG_FLAGS, FILTER_BY_PROTOCOL.to_ne_bytes().into());
     let mut attributes = vec![nested(CTA_TUPLE_ORIG, &[protocol]), nested(CTA_FILTER, &[by_protocol])];
-    if transport != Transport::Udp {
-        // Only the entries without a reply. Kernels before Linux 5.15 ignore this.
+    if only_unanswered {
+        // Kernels before Linux 5.15 ignore this.
         attributes.push(DefaultNla::new(CTA_STATUS, 0_u32.to_be_bytes().into()));
         attributes.push(DefaultNla::new(CTA_STATUS_MASK, Status::SeenReply.bits().to_be_bytes().into()));
     }

@@ -3,7 +3,8 @@
 //! Each [`Feature`] has a table of its own for each family, so a kernel that lacks a module loses only one feature.
 //!
 //! Invariants:
-//! - this crate changes only tables that it has created, and deletes only the conntrack entries of [`DeadFlows`];
+//! - this crate changes only tables that it has created, and deletes only the conntrack entries of [`DeadFlows`] and
+//!   [`delete_closed_connections`];
 //! - each table has the flag `owner`: no other process can change it, and the kernel removes it with its socket;
 //! - each change of a table is one transaction.
 //!
@@ -18,7 +19,7 @@ mod loaded;
 mod rule;
 mod table;
 
-pub use conntrack::DeadFlows;
+pub use conntrack::{DeadFlows, delete_closed_connections};
 pub use feature::{DROPPED, Feature, RECEIVED, SENT};
 pub use loaded::{LoadedTable, has_table};
 pub use table::Table;

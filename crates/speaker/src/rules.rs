@@ -1,6 +1,7 @@
 //! The loop around the [`RulesMachine`]. It has a thread of its own, because a transaction waits while kube-proxy loads
 //! its rules.
 
+mod closed_connections;
 mod paths;
 mod pings;
 mod routing;
@@ -24,6 +25,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::debug;
 
+use self::closed_connections::ClosedConnections;
 use self::paths::PathListener;
 use self::pings::Pinger;
 use self::routing::Routing;
@@ -39,7 +41,7 @@ use crate::state_directory::StateDirectory;
 const REMOVED_WITHIN: Duration = Duration::from_secs(2);
 
 /// New facts wait for at most this many timers. Chosen: the number of timers in the machine.
-const TIMERS_PER_TURN: usize = 8;
+const TIMERS_PER_TURN: usize = 11;
 
 /// The channels to the thread that runs the [`RulesMachine`].
 #[derive(Debug)]
@@ -127,6 +129,7 @@ struct RulesLoop {
     /// See [`kube_proxy::follow_last_change`].
     proxy_change: watch::Receiver<Option<Duration>>,
     tables: Tables,
+    closed_connections: ClosedConnections,
     routing: Routing,
     lans: Lans,
     pinger: Pinger,
@@ -145,6 +148,7 @@ impl RulesLoop {
             proxy,
             proxy_change,
             tables: Tables::new(id),
+            closed_connections: ClosedConnections::default(),
             routing,
             lans: Lans::new(channels.layer2.interfaces()),
             pinger: Pinger::new(id),
@@ -249,6 +253,7 @@ impl RulesLoop {
                 }
             }
             Output::ForgetSlowPods => self.tables.forget_slow_pods(),
+            Output::DeleteClosedConnections(vips) => self.closed_connections.delete(vips),
             Output::StandBy => {
                 self.routing.stand_by();
                 self.tables.end_pod_failover();
@@ -275,6 +280,7 @@ impl RulesLoop {
         // Also without a change, because `report_if_stuck` waits for it.
         self.channels.packets.send_replace(packets);
         self.routing.check().await;
+        self.closed_connections.start_waiting();
         Input::Checked { received: packets.received, must_load: self.tables.check() }
     }
 

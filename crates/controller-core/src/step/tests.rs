@@ -167,6 +167,9 @@ fn event_about_openelb_names_the_services_that_the_take_over_would_expose() {
 
     site.settings.service_selection = ironlb_model::ServiceSelection::All;
     assert!(message(&site).contains("leaves pending (n/private), "));
+
+    site.services.insert(ServiceId::new("n", "more"), plain("n/more").into());
+    assert_eq!(warnings(&[step(&site, &mut memory, seconds(1))]).count(), 0, "a tenant must not multiply the Event");
 }
 
 #[test]

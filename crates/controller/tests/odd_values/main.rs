@@ -212,6 +212,7 @@ fn plan_rules(snapshot: &ironlb_announce::FullSnapshot, view: &LocalView, step: 
         proxy: ProxyMode::Netfilter,
         masquerade_mark: None,
         probes: &NodeProbes::default(),
+        lost_addresses: &Default::default(),
         numbers: RoutingNumbers::DEFAULT,
         draining: ConnectionDraining::Auto,
     };

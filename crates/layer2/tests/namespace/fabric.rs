@@ -136,7 +136,7 @@ fn only_probes_with_a_source_pass_a_filter() {
                 probe(&mut lans, address, kind);
 
                 // The answer to the first probe would be an advertisement.
-                let wanted = HostFrame { address, mac: HOST_MAC, kind: FrameKind::Reply };
+                let wanted = HostFrame { address, mac: HOST_MAC, source: HOST_MAC, kind: FrameKind::Reply };
                 assert_eq!(next_answer(site, &mut lans, address), wanted, "{kind:?}");
             }
         }
@@ -167,7 +167,7 @@ fn proxy_arp_answers_only_with_a_reply_and_that_is_no_conflict() {
 
             assert_eq!(
                 next_answer(site, &mut lans, vip),
-                HostFrame { address: vip, mac: HOST_MAC, kind: FrameKind::Reply }
+                HostFrame { address: vip, mac: HOST_MAC, source: HOST_MAC, kind: FrameKind::Reply }
             );
         }
 

@@ -32,7 +32,10 @@ fn vip_probes(vips: impl IntoIterator<Item = IpAddr>) -> BTreeMap<IpAddr, Probe>
 
 /// How [`Lans`] reports the answer of the station to a probe without a source.
 fn answer_of_station(address: IpAddr) -> Heard {
-    Heard::Host { interface: nic(), frame: HostFrame { address, mac: STATION, kind: FrameKind::Advertisement } }
+    Heard::Host {
+        interface: nic(),
+        frame: HostFrame { address, mac: STATION, source: STATION, kind: FrameKind::Advertisement },
+    }
 }
 
 /// The frames of all five announcements of [`VIPS`].

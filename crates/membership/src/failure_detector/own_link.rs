@@ -153,7 +153,7 @@ impl OwnLink {
     }
 
     /// A host has sent ARP or NDP. Only a reply counts, because a request also arrives if the probe was lost.
-    pub(crate) fn hear(&mut self, HostFrame { address, mac, kind }: HostFrame) {
+    pub(crate) fn hear(&mut self, HostFrame { address, mac, kind, .. }: HostFrame) {
         if kind != FrameKind::Request && self.awaited.take_if(|awaited| *awaited == address).is_some() {
             let host = self.hosts.entry(address).or_default();
             host.mac = Some(mac);
@@ -354,9 +354,9 @@ mod tests {
             link.run(&members, &BTreeSet::new(), &mut prober);
             for (address, sent) in prober.take_probes() {
                 // The host sends requests of its own, whether it gets the probe or not.
-                link.hear(HostFrame { address, mac: sent.to, kind: FrameKind::Request });
+                link.hear(HostFrame { address, mac: sent.to, source: sent.to, kind: FrameKind::Request });
                 if !is_lost(probe) {
-                    link.hear(HostFrame { address, mac: sent.to, kind: FrameKind::Reply });
+                    link.hear(HostFrame { address, mac: sent.to, source: sent.to, kind: FrameKind::Reply });
                 }
             }
         }

@@ -45,7 +45,7 @@ fn sent(lan: &mut Lan) -> Vec<u64> {
 
 /// The answer to a probe without a source.
 fn answer(address: IpAddr, mac: MacAddr) -> HostFrame {
-    HostFrame { address, mac, kind: FrameKind::Advertisement }
+    HostFrame { address, mac, source: mac, kind: FrameKind::Advertisement }
 }
 
 /// Another speaker that owns these vips.
@@ -204,7 +204,11 @@ fn a_reply_to_a_request_with_a_source_does_not_stop_the_claim_of_a_new_vip() {
     elect(&mut lan, [(vip, Candidacy::Candidate { rank: 0 })].into(), [vip].into(), 1);
 
     for now in (1000..4000).step_by(25).map(at) {
-        lan.hear_host(now, HostFrame { address: vip, mac: MacAddr([4; 6]), kind: FrameKind::Reply }, None);
+        lan.hear_host(
+            now,
+            HostFrame { address: vip, mac: MacAddr([4; 6]), source: MacAddr([4; 6]), kind: FrameKind::Reply },
+            None,
+        );
         lan.handle_timeout(now);
     }
 

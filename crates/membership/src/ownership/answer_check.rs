@@ -261,7 +261,7 @@ mod tests {
     #[test]
     fn each_mac_address_in_the_report_of_the_owner_is_right() {
         let answers =
-            |node: NodeName| Answers { hosts: [OTHER].into(), nodes: [(OTHER, node)].into(), had_source: false };
+            |node: NodeName| Answers { hosts: [OTHER].into(), nodes: [(OTHER, node)].into(), ..Answers::default() };
 
         assert!(is_right(&answers(owner().node().clone()), &owner()));
         assert!(!is_right(&answers("another".into()), &owner()));

@@ -64,8 +64,12 @@ impl<'a> Rings<'a> {
 
     /// The interfaces on which packets for the vip can arrive, each with the other nodes there.
     pub(super) fn lans_of(&self, vip: &Vip<'_>) -> impl Iterator<Item = &(&'a Interface, Members<'a>)> {
-        let has_lan = !vip.in_bgp() && self.lans.iter().any(|(nic, _)| is_on_link(&nic.prefixes, vip.address));
-        self.lans.iter().filter(move |(nic, _)| !has_lan || is_on_link(&nic.prefixes, vip.address))
+        let has_lan = !vip.in_bgp() && self.lans.iter().any(|(nic, _)| self.has_subnet(nic, vip.address));
+        self.lans.iter().filter(move |(nic, _)| !has_lan || self.has_subnet(nic, vip.address))
+    }
+
+    fn has_subnet(&self, nic: &Interface, vip: IpAddr) -> bool {
+        is_on_link(&nic.prefixes, vip) || self.inputs.lost_prefixes(nic).any(|lost| is_on_link(&[lost], vip))
     }
 
     /// The address under which a member knows this node.
@@ -74,7 +78,12 @@ impl<'a> Rings<'a> {
         let mut nics = member.report.interfaces.iter();
         let nic = nics.find(|nic| nic.prefixes.iter().any(|prefix| prefix.addr() == member.address))?;
         let prefixes: Vec<Prefix> = nic.all_prefixes().copied().collect();
-        ring_address(snapshot.nodes.get(&report.node)?, &report.interfaces, &prefixes, IpFamily::of(member.address))
+        ring_address(
+            snapshot.nodes.get(&report.node)?,
+            addresses_of(&report.interfaces),
+            &prefixes,
+            IpFamily::of(member.address),
+        )
     }
 
     /// True if more nodes of this LAN serve the vip than a ring can have.
@@ -125,8 +134,8 @@ impl<'a> Rings<'a> {
         }
 
         // A node outside the ring gets no packets yet, and a LAN can have hundreds of such nodes. So it sends no
-        // probes.
-        if ring.includes_own {
+        // probes. Without a carrier, all others would seem dead, and would be skipped after its return.
+        if ring.includes_own && nic.up {
             for address in addresses_to_probe(&ring.others).chain(addresses_to_probe(&without_rules)) {
                 plan.probed.insert((nic.name.clone(), address));
             }
@@ -220,11 +229,15 @@ fn reports_of_others<'a>(inputs: &RuleInputs<'a>) -> impl Iterator<Item = &'a Sp
 
 /// The other nodes with an address in a subnet of this interface.
 fn members_on<'a>(nic: &Interface, family: IpFamily, inputs: &RuleInputs<'a>) -> Members<'a> {
-    let prefixes = inputs.all_prefixes(nic);
+    let mut prefixes = inputs.all_prefixes(nic);
+    prefixes.extend(inputs.lost_prefixes(nic));
     let mut members = Members::new();
     for report in reports_of_others(inputs) {
         let Some(node) = inputs.snapshot.nodes.get(&report.node) else { continue };
-        let Some(address) = ring_address(node, &report.interfaces, &prefixes, family) else { continue };
+        let lost = inputs.lost_addresses.of(&node.name).map(|(_, prefix)| prefix.addr());
+        let Some(address) = ring_address(node, addresses_of(&report.interfaces).chain(lost), &prefixes, family) else {
+            continue;
+        };
 
         let is_heard = inputs.heard.get(&nic.name).is_some_and(|heard| heard.contains(&report.node));
         let is_dead = !is_heard && inputs.probes.is_dead(&nic.name, address);
@@ -260,9 +273,17 @@ fn has_only_own_pods(vip: &Vip<'_>, node: &NodeName) -> bool {
     })
 }
 
-/// The address of `node` to which an interface with these prefixes forwards packets.
-fn ring_address(node: &Node, nics: &[ReportedInterface], prefixes: &[Prefix], family: IpFamily) -> Option<IpAddr> {
-    let addresses = nics.iter().flat_map(|other| &other.prefixes).map(Prefix::addr);
+fn addresses_of(nics: &[ReportedInterface]) -> impl Iterator<Item = IpAddr> + Clone {
+    nics.iter().flat_map(|nic| &nic.prefixes).map(Prefix::addr)
+}
+
+/// Which of the `addresses` of `node` gets the packets that an interface with these prefixes forwards.
+fn ring_address(
+    node: &Node,
+    addresses: impl Iterator<Item = IpAddr> + Clone,
+    prefixes: &[Prefix],
+    family: IpFamily,
+) -> Option<IpAddr> {
     let mut addresses = addresses.filter(|address| IpFamily::of(*address) == family && is_on_link(prefixes, *address));
     // Of two interfaces on one subnet, the one with the InternalIP has the rules.
     addresses.clone().find(|address| node.addresses.contains(address)).or_else(|| addresses.next())

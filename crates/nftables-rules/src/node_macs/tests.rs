@@ -9,7 +9,7 @@ fn probe(macs: &mut NodeMacs) -> MacAddr {
 }
 
 fn hear(macs: &mut NodeMacs, kind: FrameKind) -> bool {
-    macs.hear("eth0".into(), HostFrame { address: NODE, mac: MAC, kind }, Timestamp::ZERO)
+    macs.hear("eth0".into(), HostFrame { address: NODE, mac: MAC, source: MAC, kind }, Timestamp::ZERO)
 }
 
 fn after_answered_broadcast() -> NodeMacs {

@@ -50,7 +50,10 @@ fn machine(draining: ConnectionDraining) -> RulesMachine {
 }
 
 fn frame_from(address: IpAddr, kind: FrameKind) -> Frame {
-    Frame { interface: "eth0".into(), sender: Some(HostFrame { address, mac: MacAddr([2; 6]), kind }) }
+    Frame {
+        interface: "eth0".into(),
+        sender: Some(HostFrame { address, mac: MacAddr([2; 6]), source: MacAddr([2; 6]), kind }),
+    }
 }
 
 /// The machine of node 0, with its kernel and its LAN.
@@ -188,6 +191,7 @@ impl Failure {
                 self.ping_replies.extend(self.answering.get(&to));
             }
             Output::ForgetSlowPods => self.has_new_death = true,
+            Output::DeleteClosedConnections(_) => {}
             Output::StandBy => self.loaded.pod_failover = None,
             Output::RemoveTables => self.loaded = Rules::default(),
         }

@@ -1,6 +1,7 @@
 //! What a client sees with each table in the kernel, for both families.
 
 mod closed;
+mod closed_connections;
 mod gateway;
 mod hostile;
 mod pod_failover;

@@ -271,6 +271,11 @@ impl Speaker {
                     after_answers.push_back(Output::Event(Event::Lan(interface, notice)));
                 }
                 LanOutput::Used(vip, host) => self.record_conflict(&interface, vip, host),
+                // The report has room for only some conflicts, so it cannot tell whether this one was logged.
+                LanOutput::StillUsed(vip, host) => {
+                    self.conflicts.heard(vip, host, self.wall_time(self.now), self.now);
+                    self.schedule_decision();
+                }
                 LanOutput::NoLongerUsed(vip) => {
                     self.conflicts.forget(vip);
                     self.schedule_decision();

@@ -180,6 +180,8 @@ pub(crate) struct Node {
     /// True if its bond has taken the MAC address of its other interface.
     pub(crate) has_second_mac: bool,
     pub(crate) is_unplugged: [bool; 2],
+    /// See [`Fault::Addresses`].
+    lacks_addresses: bool,
     /// True if a firewall drops its connections to the API server.
     is_blocked: bool,
     fails_health_check: bool,
@@ -195,6 +197,8 @@ pub(crate) struct Node {
     pub(crate) has_source_filter: bool,
     /// The number of path probes that it has sent.
     pub(crate) sent_probes: usize,
+    /// When it has deleted the closed connections of each vip.
+    pub(crate) deletions: Vec<(u64, IpAddr)>,
     /// The time for which its clock stood still, and since when it stands still now.
     paused: (Duration, Option<Timestamp>),
     /// The speaker with the lock, and the one that has asked for it.
@@ -265,8 +269,10 @@ pub(crate) struct Cluster {
     pub(crate) has_wrong_clocks: bool,
     /// When each node probed a vip in `used`.
     pub(crate) conflict_probes: Vec<(u64, u32)>,
-    /// How many of these probes were IPv4 broadcasts without a source.
+    /// How many IPv4 probes without a source could have made that host give up its address.
     pub(crate) harmful_probes: usize,
+    /// When each node last got a reply for an address with the MAC address of that host.
+    outsider_replies: BTreeMap<(u32, IpAddr), u64>,
     /// While this is set, each hello is added.
     pub(crate) recorded: Option<Vec<Vec<u8>>>,
     /// The nodes that have said in a hello that they leave.
@@ -357,6 +363,7 @@ impl Cluster {
             has_wrong_clocks: false,
             conflict_probes: Vec::new(),
             harmful_probes: 0,
+            outsider_replies: BTreeMap::new(),
             recorded: None,
             left: BTreeSet::new(),
             offered: BTreeSet::new(),

@@ -159,8 +159,9 @@ fn only_three_nodes_probe_often_and_only_for_ten_minutes() {
 
     cluster.run(9 * MINUTE);
     cluster.conflict_probes.clear();
-    cluster.run(MINUTE);
-    assert!(cluster.conflict_probes.len() <= 8);
+    cluster.run(10 * MINUTE);
+    // One frame a minute from each node, and the confirmation of the first candidate.
+    assert!(cluster.conflict_probes.len() <= 10 * (8 + 1));
 }
 
 #[test]
@@ -187,4 +188,53 @@ fn new_vips_of_a_node_that_dies_do_not_wait_for_its_backlog() {
     cluster.fault_after(2500, Fault::Power(0, false));
     cluster.run(8500);
     assert!(has_one_owner_each(&cluster));
+}
+
+#[test]
+fn all_vips_are_served_soon_after_the_cluster_of_a_backup_stops() {
+    for (vips, stops_after) in [(130, MINUTE), (1000, MINUTE), (130, 11 * MINUTE)] {
+        let mut cluster = in_conflict(3, vips, 1);
+        cluster.run(stops_after);
+        let warnings = cluster.log.iter().filter(|line| line.contains("Conflict(")).count();
+        assert_eq!(warnings, 3 * cluster.vips.len(), "{vips} vips: each node logs each conflict once");
+
+        cluster.used.clear();
+        cluster.run(30_000);
+
+        assert!(has_one_owner_each(&cluster), "{vips} vips after {stops_after} ms");
+        assert_eq!(cluster.harmful_probes, 0, "{vips} vips");
+    }
+}
+
+#[test]
+fn host_that_pauses_or_keeps_some_addresses_loses_only_those_that_were_probed_in_vain() {
+    let mut cluster = in_conflict(1, 100, 1);
+    for _ in 0..3 {
+        let used = std::mem::take(&mut cluster.used);
+        cluster.run(9900);
+        cluster.used = used;
+        cluster.run(5000);
+    }
+    let after_pauses = cluster.watcher.moves.len();
+    assert!(after_pauses <= 3 * 5 * 3, "five at once, and 3 s for each: {after_pauses}");
+
+    cluster.used.retain(|address| (0..50).all(|n| *address != vip(2 * n)));
+    cluster.run(20_000);
+    assert!(reported_conflicts(&cluster) > 40, "{}", reported_conflicts(&cluster));
+    assert!(cluster.watcher.moves.len() - after_pauses < 40, "{:?}", cluster.watcher.moves);
+}
+
+#[test]
+fn unrequested_vips_stay_withheld_when_the_others_of_their_host_are_released() {
+    let mut cluster = in_conflict_without_requests(2, 60, 1);
+    edit_services(&mut cluster, |service| {
+        service.requested = service.addresses().filter(|one| *one != vip(7)).collect()
+    });
+
+    cluster.used.clear();
+    cluster.run(MINUTE);
+
+    let served = cluster.vips.iter().filter(|vip| cluster.answering(CLUSTER, **vip).count() == 1);
+    assert_eq!(served.count(), 59);
+    assert_eq!(cluster.answering(CLUSTER, vip(7)).count(), 0);
 }

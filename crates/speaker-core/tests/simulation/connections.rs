@@ -77,6 +77,125 @@ fn each_earlier_owner_is_reached_at_each_moment_of_moves_upgrades_and_reboots() 
 }
 
 #[test]
+fn each_node_with_connections_is_reached_while_the_nodes_lose_their_addresses_in_turn() {
+    for (nodes, in_bgp, seed) in [(2, false, 1), (3, false, 1), (3, false, 2), (4, false, 3), (3, true, 1)] {
+        let mut cluster = if in_bgp { started_with_bgp(nodes, seed) } else { started(nodes, seed) };
+        let mut with_connections: BTreeSet<u32> = if in_bgp { cluster.all().collect() } else { BTreeSet::new() };
+
+        for round in 0..4 {
+            let restarted = if in_bgp { round % nodes } else { owner(&cluster) };
+            with_connections.insert(restarted);
+            cluster.fault(Fault::Addresses(restarted, false));
+            cluster.fault_after(1000, Fault::Addresses(restarted, true));
+
+            for _ in 0..800 {
+                cluster.run(5);
+                // Clients send to the old owner until they have heard the new one.
+                for first in cluster.answering(CLUSTER, vip(0)).chain([restarted]) {
+                    let path = cluster.path(vip(0), first);
+                    let is_complete = with_connections.iter().all(|node| path.contains(node));
+                    assert!(
+                        is_complete,
+                        "{nodes} nodes, seed {seed}, round {round}: {path:?} for {with_connections:?}"
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn lost_address_stays_in_the_rings_until_five_seconds_after_the_carrier_is_back() {
+    for unplugged_for in [0, 1500, 20_000] {
+        let mut cluster = started_with_bgp(3, 1);
+        cluster.fault(Fault::Addresses(0, false));
+        cluster.fault(Fault::Cable(0, CLUSTER, unplugged_for == 0));
+        cluster.run(unplugged_for);
+        cluster.fault(Fault::Cable(0, CLUSTER, true));
+
+        cluster.run(1000);
+        let path = cluster.path(vip(0), 0);
+        assert!(path.starts_with(&[0, 1, 2]), "after {unplugged_for} ms: {path:?}");
+
+        cluster.run(7000);
+        assert_eq!(cluster.path(vip(0), 0), [0], "after {unplugged_for} ms");
+        assert_eq!(cluster.path(vip(0), 1), [1, 2, 1], "after {unplugged_for} ms");
+    }
+}
+
+#[test]
+fn closed_connections_are_deleted_within_15_seconds_on_the_nodes_that_may_have_lost_connections() {
+    struct Row {
+        name: &'static str,
+        in_bgp: bool,
+        before: &'static [Fault],
+        /// It gets the node that announces the vip.
+        fault: fn(u32) -> Fault,
+        is_on_that_node: bool,
+        is_on_others: bool,
+    }
+    let cordon = |node| Fault::Cordon(node, true);
+    let layer2 =
+        Row { name: "", in_bgp: false, before: &[], fault: cordon, is_on_that_node: true, is_on_others: false };
+    let bgp = Row { in_bgp: true, is_on_others: true, ..layer2 };
+    let rows = [
+        Row { name: "a cordon", ..layer2 },
+        Row { name: "an upgrade", fault: Fault::Start, is_on_that_node: false, ..layer2 },
+        Row { name: "a deleted Service", fault: |_| Fault::Delete(0, 10), is_on_that_node: false, ..layer2 },
+        Row { name: "a cordon with BGP", ..bgp },
+        Row {
+            name: "an uncordon with BGP",
+            before: &[Fault::Cordon(0, true)],
+            fault: |node| Fault::Cordon(node, false),
+            is_on_that_node: false,
+            ..bgp
+        },
+        Row {
+            name: "new pods of a Cluster Service",
+            fault: |_| Fault::MovePods(vip(0), vec![1]),
+            is_on_that_node: false,
+            is_on_others: false,
+            ..bgp
+        },
+    ];
+
+    for Row { name, in_bgp, before, fault, is_on_that_node, is_on_others } in rows {
+        let mut cluster = if in_bgp { started_with_bgp(3, 1) } else { started(3, 1) };
+        before.iter().for_each(|fault| cluster.fault(fault.clone()));
+        cluster.run(MINUTE);
+        let (announcing, began) = (if in_bgp { 0 } else { owner(&cluster) }, cluster.millis());
+
+        cluster.fault(fault(announcing));
+        cluster.run(MINUTE);
+
+        for node in cluster.all() {
+            let times: Vec<_> =
+                cluster.node(node).deletions.iter().filter_map(|(at, _)| at.checked_sub(began)).collect();
+            let is_expected = if node == announcing { is_on_that_node } else { is_on_others };
+            assert_eq!(times.iter().any(|after| (10_000..15_500).contains(after)), is_expected, "{name}: n{node}");
+            // With BGP, a node sees the cordon first, and the withdrawn routes a second later.
+            assert!(times.len() <= 3 * usize::from(is_expected), "{name}: n{node} after {times:?} ms");
+        }
+    }
+}
+
+#[test]
+fn moving_pods_of_a_local_service_cause_one_deletion_in_five_seconds_and_only_on_their_nodes() {
+    let mut cluster = started_with_bgp(4, 1);
+    cluster.fault(Fault::Allocate(vip(0), ironlb_model::TrafficPolicy::Local, vec![0, 1]));
+    cluster.run(MINUTE);
+    cluster.nodes.iter_mut().for_each(|node| node.deletions.clear());
+
+    for second in 0..60 {
+        cluster.fault(Fault::MovePods(vip(0), vec![0, 1 + second % 2]));
+        cluster.run(1000);
+    }
+
+    assert!((10..=12).contains(&cluster.node(0).deletions.len()), "{:?}", cluster.node(0).deletions);
+    assert_eq!(cluster.node(3).deletions, []);
+}
+
+#[test]
 fn forwarding_ends_after_an_hour_unless_packets_still_arrive() {
     for is_receiving in [false, true] {
         let mut cluster = started(2, 1);

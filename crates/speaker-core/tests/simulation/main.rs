@@ -56,6 +56,9 @@ const UNEVEN_FAILOVER: f64 = FAILOVER + 150.0;
 /// The failover if the kernel of the node answers. If the speaker of the node goes on just before, it listens first.
 const SPEAKER_SILENT: f64 = 2650.0;
 
+/// The same if that speaker may run again at any moment (`docs/high-availability.md`).
+const SPEAKER_FROZEN: f64 = 3000.0;
+
 /// Between the lengths of these silences, in milliseconds, other nodes take over.
 const SPEAKER_FOUND_SILENT: (u64, u64) = (2000, 2500);
 
@@ -377,7 +380,7 @@ fn stopped(seed: u64, bug: Bug) -> Verdict {
     cluster.fault_after(0, fault(node, true));
     cluster.fault_after(length, fault(node, false));
     cluster.run(12_000);
-    judge(&mut cluster, SPEAKER_SILENT, WIRE)
+    judge(&mut cluster, SPEAKER_FROZEN, WIRE)
 }
 
 /// One speaker or all speakers get little CPU time. Each answers whenever it runs, and nothing moves.

@@ -84,7 +84,7 @@ struct Lan {
 }
 
 fn client_request() -> HostFrame {
-    HostFrame { address: vip(99), mac: OTHER_HOST, kind: FrameKind::Request }
+    HostFrame { address: vip(99), mac: OTHER_HOST, source: OTHER_HOST, kind: FrameKind::Request }
 }
 
 fn eth0() -> InterfaceName {

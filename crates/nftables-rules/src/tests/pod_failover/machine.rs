@@ -178,7 +178,7 @@ fn an_internal_ip_on_another_node_does_not_show_that_its_node_is_alive() {
 
             failure.ports();
             for _ in 0..300 {
-                let sender = Some(HostFrame { address: node_address(2), mac: OTHER, kind });
+                let sender = Some(HostFrame { address: node_address(2), mac: OTHER, source: OTHER, kind });
                 failure.frames.push(Frame { interface: "eth0".into(), sender });
                 failure.tick();
             }

@@ -30,6 +30,8 @@ pub(crate) enum Fault {
     Pause(u32, bool),
     Power(u32, bool),
     Cable(u32, Lan, bool),
+    /// A node has its addresses on the first LAN, or not, as during a restart of its network.
+    Addresses(u32, bool),
     /// Frames of one host reach the other, or not.
     Path(Lan, u32, u32, bool),
     /// A switch port sends and receives, or not. It keeps its carrier.
@@ -100,6 +102,11 @@ impl Cluster {
     fn addresses_with(&self, vip: IpAddr) -> Vec<IpAddr> {
         let is_dual_stack = vip.is_ipv4() && self.vips.contains(&in_ipv6(vip));
         if is_dual_stack { vec![vip, in_ipv6(vip)] } else { vec![vip] }
+    }
+
+    fn show_interfaces(&mut self, pid: Pid) {
+        let late = self.up_to(5);
+        self.at(self.now + late, Event::For(pid, Message::Interfaces));
     }
 
     fn go_on(&mut self, pid: Pid) {
@@ -193,10 +200,11 @@ impl Cluster {
             }
             Fault::Cable(node, lan, is_in) => {
                 self.node_mut(node).is_unplugged[lan] = !is_in;
-                self.each_of(node, |cluster, pid| {
-                    let late = cluster.up_to(5);
-                    cluster.at(cluster.now + late, Event::For(pid, Message::Interfaces));
-                });
+                self.each_of(node, Self::show_interfaces);
+            }
+            Fault::Addresses(node, has_them) => {
+                self.node_mut(node).lacks_addresses = !has_them;
+                self.each_of(node, Self::show_interfaces);
             }
             Fault::Path(lan, from, to, passes) => self.lan_mut(lan).cut(from, to, !passes),
             Fault::Port { node, lan, sends, receives } => {

@@ -71,7 +71,7 @@ fn link_local(node: u32) -> IpAddr {
 }
 
 fn request(address: IpAddr, mac: MacAddr) -> HostFrame {
-    HostFrame { address, mac, kind: FrameKind::Request }
+    HostFrame { address, mac, source: mac, kind: FrameKind::Request }
 }
 
 impl Cluster {
@@ -116,6 +116,9 @@ impl Cluster {
         if self.has_ipv6() {
             let addresses = [in_ipv6(address(node, CLUSTER)), link_local(node)];
             eth0.prefixes.extend(addresses.map(|address| Prefix::new(address, 64).unwrap()));
+        }
+        if self.node(node).lacks_addresses {
+            eth0.prefixes.clear();
         }
         if self.node(node).has_front {
             let eth1 = site::interface("eth1", &[&format!("{}/16", address(node, FRONT))]);
@@ -240,6 +243,11 @@ impl Cluster {
         if source.is_none() && probe.to == MacAddr::BROADCAST && probed.is_ipv4() {
             self.note_broadcast_without_source(from, lan, probed, node);
         }
+        if source.is_none() && probe.to == OUTSIDER && probed.is_ipv4() && probed != NO_HOST_V4 {
+            // NetworkManager gives up an address if such a probe arrives while it tests that address.
+            let follows_reply = self.outsider_replies.get(&(from, probed)).is_some_and(|at| self.millis() <= at + 300);
+            self.harmful_probes += usize::from(!follows_reply);
+        }
         if node.is_some() && self.bug == Bug::IgnoresKernels {
             return;
         }
@@ -253,7 +261,7 @@ impl Cluster {
 
         let reply = if source.is_some() { FrameKind::Reply } else { FrameKind::Advertisement };
         let answer = |cluster: &mut Self, mac| {
-            let frame = HostFrame { address: probed, mac, kind: reply };
+            let frame = HostFrame { address: probed, mac, source: mac, kind: reply };
             match kind {
                 Kind::RulesArp => cluster.receive_for_rules(pid, lan, Some(frame)),
                 _ => cluster.receive(pid, lan, Message::Host(lan, frame)),
@@ -262,7 +270,7 @@ impl Cluster {
         if probe.to == MacAddr::BROADCAST {
             if let Some(mac) = self.entry_of_switch(lan, probed, node).filter(|_| self.connects(lan, from, GATEWAY)) {
                 // Membership and the rules each receive the answers to the probes of the other.
-                let frame = HostFrame { address: probed, mac, kind: reply };
+                let frame = HostFrame { address: probed, mac, source: mac, kind: reply };
                 self.receive_for_rules(pid, lan, Some(frame));
                 return self.receive(pid, lan, Message::Host(lan, frame));
             }
@@ -277,7 +285,7 @@ impl Cluster {
 
         let mut hosts: Vec<u32> = self.answering(lan, probed).collect();
         hosts.retain(|owner| self.lan(lan).drops_answers_of != Some(*owner));
-        hosts.extend(node);
+        hosts.extend(node.filter(|node| lan != CLUSTER || !self.node(*node).lacks_addresses));
         let has_gateway = in_ipv4(probed) == gateway(lan) && self.lan(lan).gateway_ignores != Some(from);
         if has_gateway || self.used.contains(&probed) {
             hosts.push(GATEWAY);
@@ -343,6 +351,9 @@ impl Cluster {
     }
 
     fn receive(&mut self, pid: Pid, lan: Lan, frame: Message) {
+        if let Message::Host(_, HostFrame { address, mac: OUTSIDER, .. }) = frame {
+            self.outsider_replies.insert((self.processes[pid].node, address), self.millis());
+        }
         if !self.random.of_thousand(self.lan(lan).loss) {
             let late = self.up_to(1) + self.up_to(self.schedule);
             let at = (self.now + late).max(self.processes[pid].last_frame_at);
@@ -371,7 +382,12 @@ impl Cluster {
 
     /// A node that does proxy ARP replies to the request for 192.0.0.8 in the announcements of the others.
     pub(crate) fn kernel_replies_as_proxy(&mut self, node: u32) {
-        let reply = HostFrame { address: NO_HOST_V4.into(), mac: self.mac(node, CLUSTER), kind: FrameKind::Reply };
+        let reply = HostFrame {
+            address: NO_HOST_V4.into(),
+            mac: self.mac(node, CLUSTER),
+            source: self.mac(node, CLUSTER),
+            kind: FrameKind::Reply,
+        };
         let others: Vec<u32> = self.all().filter(|other| *other != node).collect();
         self.deliver_to(CLUSTER, reply, &others);
     }

@@ -179,6 +179,10 @@ impl Cluster {
             Output::Ping(to) => self.ping(pid, to),
             Output::PathProbe(probe) => self.probe_path(self.processes[pid].node, &probe),
             Output::ForgetSlowPods => {}
+            Output::DeleteClosedConnections(vips) => {
+                let (millis, node) = (self.millis(), self.processes[pid].node);
+                self.node_mut(node).deletions.extend(vips.into_iter().map(|vip| (millis, vip)));
+            }
             Output::StandBy => rules.loaded.pod_failover = None,
             Output::RemoveTables => rules.loaded = Rules::default(),
         }
