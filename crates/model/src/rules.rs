@@ -22,6 +22,9 @@ pub struct Rules {
     pub sources: BTreeMap<IpAddr, Vec<Prefix>>,
     /// For each vip and interface: where packets of unknown connections go. `None` if this node cannot forward.
     pub hops: Option<Vec<(IpAddr, Hop)>>,
+    /// The addresses of all nodes that a [`Hop`] can name. It has more than `hops`, because another speaker on this
+    /// node may have other rings.
+    pub neighbors: BTreeSet<IpAddr>,
     /// The vips for which a repeated SYN can get another pod. `None` if the proxy does not choose the pod through
     /// conntrack.
     pub retried: Option<Vec<IpAddr>>,

@@ -81,10 +81,12 @@ impl RuleInputs<'_> {
         let rejects = self.is_current && !external.is_empty();
 
         let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();
+        let rings = forwards.then(|| Rings::new(self, &external, family));
         Rules {
             interfaces: external.iter().map(|nic| nic.index).collect(),
             sources: allowed_sources(vips),
-            hops: forwards.then(|| Rings::new(self, &external, family).plan_hops(vips, plan)),
+            hops: rings.as_ref().map(|rings| rings.plan_hops(vips, plan)),
+            neighbors: rings.iter().flat_map(Rings::addresses).collect(),
             retried: (self.proxy == ProxyMode::Netfilter).then(|| self.retried_vips(vips, family)),
             echo_address: first_address(&external, family),
             rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
@@ -103,7 +105,9 @@ impl RuleInputs<'_> {
         rules.awaited_interfaces = external.iter().map(|nic| nic.index).collect();
         rules.sources.extend(allowed_sources(awaited));
         if let Some(hops) = &mut rules.hops {
-            hops.extend(Rings::new(self, &external, family).plan_hops(awaited, plan));
+            let rings = Rings::new(self, &external, family);
+            hops.extend(rings.plan_hops(awaited, plan));
+            rules.neighbors.extend(rings.addresses());
         }
 
         // The aggregate of a vip can contain awaited addresses.

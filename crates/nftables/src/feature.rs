@@ -14,7 +14,7 @@ use netlink_packet_netfilter::nftables::Operator::{GreaterThan, LessThan};
 
 use crate::rule::Field::{
     self, CtDestination, CtDirection, CtMark, CtPort, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType,
-    InInterface, OutInterface, Protocol, Source, SourceNetwork, Ttl,
+    InInterface, NextHop, OutInterface, Protocol, Source, SourceNetwork, Ttl,
 };
 use crate::rule::{Object, Rule, octets};
 use crate::table::{Base, Element, SetKind, TCP, Table, Value};
@@ -328,18 +328,29 @@ fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     vip_rules.push(reset_stale_connection(family));
     table.add_chain("vip", None, vip_rules);
 
-    add_probe_chains(table);
+    add_address_set(table, "neighbors", &rules.neighbors);
+    add_outgoing_chains(table);
     add_hops(table, hops);
     answer_allowed_sources(table, rules, [tcp(family).reset()]);
 }
 
 /// Probes pass the firewall without a conntrack entry, like forwarded packets. A firewall probe is then counted, and
 /// never leaves the node.
-fn add_probe_chains(table: &mut Table) {
+fn add_outgoing_chains(table: &mut Table) {
     let family = table.family;
+    // While the node lacks the route to its subnet, a forwarded packet takes the default route. The gateway would
+    // return it with the TTL of a finished ring, which resets the connection.
+    let in_ring = in_state(family, UNTRACKED).compare(Ttl, GreaterThan, LAST_TTL - 1);
+    let forwarded = in_ring.compare(Ttl, LessThan, MAX_FORWARDED_TTL + 1).in_set(&[Destination], "vips");
+    let astray = forwarded.not_in_set(&[NextHop], "neighbors").drop();
+
     let firewall_probe =
         Rule::new(family).is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
-    table.add_chain("output", Some(BEFORE_CONNTRACK), [firewall_probe.clone().notrack(), path_probe(family).notrack()]);
+    table.add_chain(
+        "output",
+        Some(BEFORE_CONNTRACK),
+        [astray, firewall_probe.clone().notrack(), path_probe(family).notrack()],
+    );
     table.add_chain("postrouting", Some(OUTGOING), [firewall_probe.apply(Object::Counter(PROBES)).drop()]);
 }
 

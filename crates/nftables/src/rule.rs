@@ -34,6 +34,8 @@ const NFTA_OBJREF_IMM_TYPE: u16 = 1;
 const NFTA_OBJREF_IMM_NAME: u16 = 2;
 const NFTA_REJECT_TYPE: u16 = 1;
 const NFTA_REJECT_ICMP_CODE: u16 = 2;
+const NFTA_RT_DREG: u16 = 1;
+const NFTA_RT_KEY: u16 = 2;
 
 // Values of these attributes.
 const NFT_CT_STATE: u32 = 0;
@@ -49,6 +51,8 @@ const NFT_NAT_DNAT: u32 = 1;
 const NFT_NG_RANDOM: u32 = 1;
 const NFT_REJECT_ICMP_UNREACH: u32 = 0;
 const NFT_REJECT_TCP_RST: u32 = 1;
+const NFT_RT_NEXTHOP4: u32 = 1;
+const NFT_RT_NEXTHOP6: u32 = 2;
 
 /// A value of the packet or of its conntrack entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +64,8 @@ pub(crate) enum Field {
     /// The source address with this netmask.
     SourceNetwork(IpAddr),
     Destination,
+    /// The neighbor to which the packet's route leads.
+    NextHop,
     /// The hop limit in IPv6.
     Ttl,
     SourcePort,
@@ -84,7 +90,9 @@ impl Field {
     /// In bytes.
     pub(crate) fn length(self, family: IpFamily) -> u32 {
         match self {
-            Self::Source | Self::SourceNetwork(_) | Self::Destination | Self::CtDestination => family.choose(4, 16),
+            Self::Source | Self::SourceNetwork(_) | Self::Destination | Self::NextHop | Self::CtDestination => {
+                family.choose(4, 16)
+            }
             Self::InInterface | Self::OutInterface | Self::CtState | Self::CtStatus | Self::Mark | Self::CtMark => 4,
             Self::SourcePort | Self::Port | Self::CtPort => 2,
             Self::Protocol
@@ -103,6 +111,7 @@ impl Field {
             Self::OutInterface => Location::Meta(MetaKey::Oif),
             Self::Protocol => Location::Meta(MetaKey::L4Proto),
             Self::Mark => Location::Meta(MetaKey::Mark),
+            Self::NextHop => Location::Route(family.choose(NFT_RT_NEXTHOP4, NFT_RT_NEXTHOP6)),
 
             Self::Source | Self::SourceNetwork(_) => Location::Header(NETWORK_HEADER, family.choose(12, 8)),
             Self::Destination => Location::Header(NETWORK_HEADER, family.choose(16, 24)),
@@ -131,6 +140,8 @@ enum Location {
     Header(u32, u32),
     /// A key of the conntrack entry.
     Conntrack(u32),
+    /// A key of the route.
+    Route(u32),
 }
 
 /// Conditions, followed by statements.
@@ -340,6 +351,9 @@ impl Rule {
                     attributes.push(DefaultNla::new(NFTA_CT_DIRECTION, vec![0]));
                 }
                 self.with_untyped("ct", attributes)
+            }
+            Location::Route(key) => {
+                self.with_untyped("rt", [number(NFTA_RT_DREG, register.into()), number(NFTA_RT_KEY, key)])
             }
         }
     }

@@ -62,6 +62,11 @@ impl<'a> Rings<'a> {
         Self { inputs, lans, owners, blocked: blocked.map(|path| (path.address, &path.eip)).collect() }
     }
 
+    /// The addresses of the other nodes on all LANs.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.lans.iter().flat_map(|(_, lan)| lan.values()).map(|member| member.address)
+    }
+
     /// The interfaces on which packets for the vip can arrive, each with the other nodes there.
     pub(super) fn lans_of(&self, vip: &Vip<'_>) -> impl Iterator<Item = &(&'a Interface, Members<'a>)> {
         let has_lan = !vip.in_bgp() && self.lans.iter().any(|(nic, _)| self.has_subnet(nic, vip.address));

@@ -87,6 +87,31 @@ fn a_connection_survives_moves_an_upgrade_and_a_firewall_reload() {
     }
 }
 
+/// NetworkManager adds the default route before it has tested the node's address, and the subnet's route afterward.
+#[test]
+fn a_node_without_the_route_to_its_subnet_forwards_nothing_to_its_gateway() {
+    for site in sites() {
+        let (table, connection) = (site.load(3, "t", Feature::Forward, &site.rules(3)), site.open());
+        let (ip, vip) = (site.pick("ip", "ip6"), site.vip());
+        let subnet = format!("{}/{} dev eth0", site.address(0, 0), site.pick(24, 120));
+        site.client.sh(&format!(
+            "nft 'table {ip} seen {{ chain arrivals {{ type filter hook prerouting priority 0; iifname lan {ip} daddr {vip} \
+             meta pkttype host counter; }}; }}'"
+        ));
+        site.route_to(3);
+
+        site.node(3).sh(&format!("ip route add {} dev eth0; ip route delete {subnet}", site.address(0, CLIENT)));
+        site.send_stray_acks(1, 64);
+        wait_until("the packet has met the rule", || table.packets(SENT) > Some(0));
+        std::thread::sleep(SILENCE);
+        let seen = site.client.sh("nft list ruleset");
+        assert!(seen.contains("packets 0 "), "{seen}");
+
+        site.node(3).sh(&format!("ip route add {subnet}"));
+        assert_eq!(echo(&connection), Ok(()));
+    }
+}
+
 #[test]
 fn a_firewall_that_drops_forwarded_packets_is_found() {
     for site in sites() {

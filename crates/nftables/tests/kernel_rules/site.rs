@@ -154,6 +154,7 @@ impl Site {
                 vip,
                 Hop { interface: LAN_INDEX, next: Some(next), last: None, nodes: 3, resets: false },
             )]),
+            neighbors: [1, 2, 3].map(|host| self.address(0, host)).into(),
             retried: Some(vec![vip]),
             echo_address: Some(self.address(0, n)),
             rejected: Some(Rejected { open_ports, drops_returned: true, ..Rejected::default() }),
