@@ -24,8 +24,8 @@ commonAnnotations: {}
 loadBalancerClass: ironlb.io/ironlb
 # Which Services without a class ironlb serves. `annotated`: those with the annotation lb.kubesphere.io/v1alpha1: ironlb or openelb. `all`: every
 # Service of type LoadBalancer. If another load balancer serves Services without a class, ironlb does not allocate new addresses to them.
-# Changing this value or the class never removes an address from a Service. Empty means `all`, but a first installation in a cluster with
-# OpenELB's CRDs fails until you choose.
+# Changing this value or the class never removes an address from a Service. Empty means `all`, but Helm asks you to choose in a cluster with
+# OpenELB's CRDs, and if ironlb runs with `annotated`.
 serviceSelection: ""
 # The namespaces in which ironlb looks for OpenELB and other load balancers. It also looks in its own. List only namespaces in which
 # no tenant can create objects, and which no tenant can create.

@@ -346,7 +346,8 @@ reasons! {
     }
     "The address of a Service" {
         Assigned: Info, "An address is assigned to the Service.", "";
-        Released: Info, "The Service no longer has the address. Only Events have this reason.", "";
+        Released: Info, "The Service no longer has the address. Only Events have this reason. The Event is a warning \
+             if another host uses the address, because pods that have read it need a restart.", "";
         Shared: Info, "The Service shares its address with another Service.", "";
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, \
              so that ironlb can detect when it changes.",
