@@ -283,6 +283,8 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
         };
         return (cluster.has_api_server || !has_old_objects).then(|| ("no node answers".to_owned(), limit));
     }
+    let able = nodes_that_can_serve(cluster, vip, |_| lan, true);
+    let lacks_table = |node: &u32| cluster.node(*node).lacks_proxy_table;
     let limit = |node: u32| match () {
         // The owner may not hear the node that replaces it.
         () if cluster.lan(lan).has_cut(node) => None,
@@ -296,6 +298,8 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: &Past) -> Option<Breach> {
             let replacements = nodes_that_can_serve(cluster, vip, |_| lan, false).into_iter();
             replacements.map(|other| if past.doubtful.contains(&other) { DOUBTFUL } else { CUT_OFF }).min()
         }
+        // A limit of `docs/design/combined-failures.md`. No node could serve new connections anyway.
+        () if cluster.all().any(|other| cluster.lan(lan).only_sends(other)) && able.iter().all(lacks_table) => None,
         () if is_offer_ignored(cluster, vip) && !cluster.network.has_cut(node) => Some(CUT_OFF),
         () => (!cluster.network.has_cut(node)).then_some(AT_ONCE),
     };

@@ -597,3 +597,31 @@ fn a_route_from_an_old_saved_snapshot_serves_again_when_the_cluster_link_is_back
 
     assert_promise_holds(|seed| with_two_lans(2, seed, &eips, &services), &steps);
 }
+
+/// From the history 170001011. n0 loses its pod and offers the vip. n1 cannot hear the offer, and n2 is only the last
+/// resort.
+///
+/// A limit of `docs/design/combined-failures.md`: the offer is taken when one of the two faults ends.
+#[test]
+fn an_offer_waits_while_one_other_node_cannot_receive_and_the_other_lacks_the_proxy_table() {
+    let vip = ip("192.168.9.0");
+    // The second vip causes hellos on the cluster's LAN, by which n1 stays a candidate.
+    let eips = [eip("front", "192.168.9.0/30"), eip("cluster", "10.0.0.0/30")];
+    let services =
+        [Allocate(vip, TrafficPolicy::Local, vec![0]), Allocate(ip("10.0.0.0"), TrafficPolicy::Local, vec![2])];
+
+    for repair in [Fault::ProxyTable(2, true), Port { node: 1, lan: FRONT, sends: true, receives: true }] {
+        let steps = [
+            Settle(10_000),
+            Inject(Fault::ProxyTable(2, false)),
+            Inject(Port { node: 1, lan: FRONT, sends: true, receives: false }),
+            Settle(70_000),
+            Inject(MovePods(vip, vec![1, 2])),
+            Wait(120_000),
+            Inject(repair),
+            Settle(10_000),
+        ];
+
+        assert_promise_holds(|seed| with_two_lans(3, seed, &eips, &services), &steps);
+    }
+}

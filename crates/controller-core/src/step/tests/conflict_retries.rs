@@ -6,11 +6,12 @@ use std::sync::Arc;
 use ironlb_diagnose::service_states;
 use ironlb_model::well_known::condition::ADDRESS_ASSIGNED;
 use ironlb_model::{
-    CONFLICT_EXPIRY, Eip, EipName, FamilyPolicy, IpFamily, MAX_CONFLICTS, ReportedConflict, Service, Snapshot, WallTime,
+    CONFLICT_EXPIRY, Eip, EipName, EventType, FamilyPolicy, IpFamily, MAX_CONFLICTS, Reason, ReportedConflict, Service,
+    Snapshot, WallTime,
 };
 
-use crate::Memory;
 use crate::testing::*;
+use crate::{Action, Memory};
 
 const MINUTE: u64 = 60;
 
@@ -109,6 +110,22 @@ fn second_try_finds_a_free_address_if_the_first_20_of_40_are_in_use() {
 
     assert_eq!(site.addresses("n/a"), ips(&["10.0.0.21"]));
     assert_eq!(site.failures.len(), 1);
+}
+
+#[test]
+fn replaced_address_gets_a_warning_for_the_pods_that_have_read_it() {
+    let mut site = Site::new("10.0.0.1-10.0.0.2", &[service("n/a")], |address| address == ip("10.0.0.1"));
+    site.run(1);
+
+    let steps = settle(&mut site.snapshot, &mut site.memory, seconds(site.now));
+
+    let released = steps.iter().flat_map(|step| &step.actions).find_map(|planned| match &planned.action {
+        Action::Emit(event) if event.reason == Reason::Released.name() => Some(event),
+        _ => None,
+    });
+    let released = released.unwrap();
+    assert_eq!(released.kind, EventType::Warning);
+    assert!(released.message.contains("restart the pods"), "{}", released.message);
 }
 
 #[test]

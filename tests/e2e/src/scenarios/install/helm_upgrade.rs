@@ -77,6 +77,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::apply_and_check(ns, &[row("late").opt_in("").eip(ns.name()).is_unchanged()]).await?;
     ns.event("late", "NotServed").await?;
     ensure!(ns.addresses("plain").await? == [ns.vip(2).to_string()], "the address of plain changed");
+    let refusal = release::helm(cluster, "upgrade", &[]).await.err().context("an upgrade lost serviceSelection")?;
+    ensure!(format!("{refusal:#}").contains("ironlb runs with serviceSelection=annotated"), "{refusal:#}");
     rollback(ns, vips[0]).await
 }
 
