@@ -97,19 +97,20 @@ app.kubernetes.io/component: {{ .component }}
 {{- end }}
 
 {{/* "annotated" or "all". The user must choose if an empty value could expose Services:
-     - Eips without ironlb's Speakers are OpenELB's. The check needs kinds, because KubeSphere has other kinds in the same API group.
+     - Eips without ironlb's controller and Speakers are OpenELB's. The check needs kinds, because KubeSphere has other kinds in the same API group.
        It also applies to an upgrade, which can add ironlb to another chart's release.
      - The controller runs with "annotated". Argo CD and `helm template` cannot read that. */}}
 {{- define "ironlb.serviceSelection" -}}
 {{- if not .Values.serviceSelection }}
 {{- $apis := .Capabilities.APIVersions }}
 {{- $hasEips := or ($apis.Has "network.kubesphere.io/v1alpha2/Eip") ($apis.Has "network.kubesphere.io/v1alpha1/Eip") }}
-{{- if and $hasEips (not ($apis.Has "ironlb.io/v1alpha1/Speaker")) }}
-{{- fail (include "ironlb.noServiceSelection" "This cluster has OpenELB's CRDs. See docs/migration-from-openelb.md for the steps of a migration.") }}
-{{- end }}
 {{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "Deployment" .Release.Namespace "ironlb-controller") }}
 {{- if has "--service-selection=annotated" .args }}
 {{- fail (include "ironlb.noServiceSelection" "ironlb runs with serviceSelection=annotated, but this upgrade does not set the value.") }}
+{{- end }}
+{{- else }}
+{{- if and $hasEips (not ($apis.Has "ironlb.io/v1alpha1/Speaker")) }}
+{{- fail (include "ironlb.noServiceSelection" "This cluster has OpenELB's CRDs. See docs/migration-from-openelb.md for the steps of a migration.") }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -10,7 +10,10 @@ use ironlb_model::{Interface, InterfaceName, NodeName, Prefix, ReportedInterface
 use crate::{RuleDecision, RulePlan};
 
 /// Chosen: a restart of the network takes less than a second, and DHCP can need a few more after the carrier is back.
-const KEPT_FOR: Duration = Duration::from_secs(5);
+const OWN_KEPT_FOR: Duration = Duration::from_secs(5);
+
+/// The same for another node. Chosen: its next report can be seconds late, because its writes have just failed.
+const OTHERS_KEPT_FOR: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone)]
 struct Lost {
@@ -34,10 +37,10 @@ impl LostAddresses {
     pub(crate) fn update(&mut self, decision: &Arc<RuleDecision>, now: Timestamp) {
         let RuleDecision { snapshot, report: own, .. } = decision.as_ref();
         if let Some(last) = self.last_decision.replace(Arc::clone(decision)) {
-            self.compare(&own.node, &last.report.interfaces, &own.interfaces, now);
+            self.compare(&own.node, &last.report.interfaces, &own.interfaces, now + OWN_KEPT_FOR);
             for (node, report) in snapshot.speakers.iter().filter(|(node, _)| **node != own.node) {
                 if let Some(before) = last.snapshot.speakers.get(node).filter(|before| !Arc::ptr_eq(before, report)) {
-                    self.compare(node, &before.interfaces, &report.interfaces, now);
+                    self.compare(node, &before.interfaces, &report.interfaces, now + OTHERS_KEPT_FOR);
                 }
             }
         }
@@ -51,7 +54,8 @@ impl LostAddresses {
         }
     }
 
-    fn compare(&mut self, node: &NodeName, before: &[ReportedInterface], after: &[ReportedInterface], now: Timestamp) {
+    /// `end` is for the addresses whose time begins now.
+    fn compare(&mut self, node: &NodeName, before: &[ReportedInterface], after: &[ReportedInterface], end: Timestamp) {
         if before == after {
             return;
         }
@@ -65,7 +69,7 @@ impl LostAddresses {
 
         for one in lost {
             let is_down = after.iter().any(|nic| nic.name == one.interface && !nic.up);
-            one.until = if is_down { None } else { one.until.or(Some(now + KEPT_FOR)) };
+            one.until = if is_down { None } else { one.until.or(Some(end)) };
         }
     }
 

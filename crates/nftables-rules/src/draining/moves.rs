@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::Snapshot;
-use ironlb_model::{IpFamily, Node, ReducedEndpoints, Timestamp, TrafficPolicy, fnv};
+use ironlb_model::{IpFamily, ReducedEndpoints, Timestamp, TrafficPolicy, fnv};
 
 use crate::{RuleInputs, RulePlan};
 
@@ -66,7 +65,9 @@ fn announced(RuleInputs { snapshot, step, report, .. }: &RuleInputs<'_>) -> BTre
         return announced;
     }
 
-    let routing = snapshot.nodes.values().filter(|node| takes_routed_traffic(node, snapshot));
+    // The speakers and their sessions do not count. A deletion frees masqueraded ports that a pod still remembers, so
+    // clients would repeat SYNs throughout a rollout.
+    let routing = snapshot.nodes.values().filter(|node| node.ready && !node.is_out_of_rotation());
     let of_nodes = fnv(routing.flat_map(|node| node.name.as_str().bytes()));
     for vip in routes.keys() {
         *announced.entry(*vip).or_default() ^= of_nodes.wrapping_add(1);
@@ -81,11 +82,4 @@ fn announced(RuleInputs { snapshot, step, report, .. }: &RuleInputs<'_>) -> BTre
         }
     }
     announced
-}
-
-/// True if routers probably send traffic to this node. An upgrade with graceful restart does not change that.
-fn takes_routed_traffic(node: &Node, snapshot: &Snapshot) -> bool {
-    let report = snapshot.speakers.get(&node.name).filter(|report| report.ready);
-    let has_router = report.is_some_and(|report| !report.bgp.established.is_empty() || !report.bgp.kept.is_empty());
-    has_router && !node.cordoned && !node.excluded && node.drain.is_none()
 }

@@ -105,7 +105,20 @@ fn each_node_with_connections_is_reached_while_the_nodes_lose_their_addresses_in
 }
 
 #[test]
-fn lost_address_stays_in_the_rings_until_five_seconds_after_the_carrier_is_back() {
+fn other_nodes_keep_a_lost_address_while_the_report_of_its_return_is_late() {
+    let mut cluster = started_with_bgp(3, 1);
+    cluster.fault(Fault::Addresses(0, false));
+    cluster.run(1000);
+    cluster.fault(Fault::ApiServer(0, false));
+    cluster.fault(Fault::Addresses(0, true));
+
+    cluster.run(10_000);
+
+    assert_eq!(cluster.path(vip(0), 1), [1, 2, 0, 1]);
+}
+
+#[test]
+fn lost_address_stays_in_the_rings_until_some_seconds_after_the_carrier_is_back() {
     for unplugged_for in [0, 1500, 20_000] {
         let mut cluster = started_with_bgp(3, 1);
         cluster.fault(Fault::Addresses(0, false));
@@ -119,6 +132,8 @@ fn lost_address_stays_in_the_rings_until_five_seconds_after_the_carrier_is_back(
 
         cluster.run(7000);
         assert_eq!(cluster.path(vip(0), 0), [0], "after {unplugged_for} ms");
+
+        cluster.run(10_000);
         assert_eq!(cluster.path(vip(0), 1), [1, 2, 1], "after {unplugged_for} ms");
     }
 }
@@ -143,6 +158,13 @@ fn closed_connections_are_deleted_within_15_seconds_on_the_nodes_that_may_have_l
         Row { name: "an upgrade", fault: Fault::Start, is_on_that_node: false, ..layer2 },
         Row { name: "a deleted Service", fault: |_| Fault::Delete(0, 10), is_on_that_node: false, ..layer2 },
         Row { name: "a cordon with BGP", ..bgp },
+        Row {
+            name: "a speaker exits with BGP",
+            fault: Fault::Terminate,
+            is_on_that_node: false,
+            is_on_others: false,
+            ..bgp
+        },
         Row {
             name: "an uncordon with BGP",
             before: &[Fault::Cordon(0, true)],

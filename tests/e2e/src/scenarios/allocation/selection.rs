@@ -212,7 +212,7 @@ async fn defaults(ns: &TestNamespace<'_>) -> Result<()> {
     let after = [
         row("any-2").annotated(PROTOCOL, "layer2").gets("10.201.14.1"),
         row("any-3").gets("10.201.14.2"),
-        only_ipv6().waits("NoMatchingEip", &["selection-default is the default"]),
+        only_ipv6().waits("NoMatchingEip", &["selection-default is a default Eip"]),
     ];
     row::apply_and_check(ns, &after).await?;
 
