@@ -272,7 +272,7 @@ fn a_bgp_ring_has_the_nodes_of_the_subnet_that_forward() {
 fn draining_can_be_turned_off_alone() {
     let node = Node0::bgp(3);
     let plan = RuleInputs { draining: ConnectionDraining::Never, ..node.inputs(&node.decide()) }.plan();
-    assert_eq!(plan.rules[&IpFamily::V4], Rules { hops: None, ..node.rules() });
+    assert_eq!(plan.rules[&IpFamily::V4], Rules { hops: None, neighbors: [].into(), ..node.rules() });
     assert_eq!(plan.probed, BTreeSet::new());
 }
 
