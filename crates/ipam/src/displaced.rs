@@ -18,7 +18,8 @@ use crate::requested::names;
 use crate::taken::is_buggy;
 use crate::verdict::{ServiceVerdict, Verdict};
 
-/// Adds to the advice of the Services at the positions `displaced`. It blocks the suggested addresses, so it comes last.
+/// Suggests new addresses to the Services at the positions `displaced`. Call it after all allocation, because it marks
+/// the suggested addresses as taken.
 ///
 /// Services with a write in flight get a suggestion too. Otherwise each write would shift those of all later Services.
 pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict], displaced: &[usize]) {

@@ -169,7 +169,7 @@ impl<'a> Drafts<'a> {
             if is_last_pass {
                 verdict.over_quota.extend(needs.iter().filter_map(|need| allocation.lost_to_quota(service, need)));
                 complete_verdict(verdict, service, needs.drain(..));
-                // The wait shows nowhere, and delays no other address of the Service.
+                // The wait causes no write, and delays no other address of the Service.
                 verdict.is_postponed |= is_waiting && verdict.vips.iter().all(|vip| !vip.is_new);
                 // The status of a contended Service is not written yet, so its new addresses are only reserved.
                 if allocation.overlay.contended.contains_key(&service.id) {

@@ -86,7 +86,7 @@ impl Events {
 
     /// Waits until each Event in the queue is written or dropped.
     pub async fn flushed(&self) {
-        // This value has a sender, so the channel stays open.
+        // The wait fails only if all senders are gone, and `self` holds one.
         let _ = self.unfinished.subscribe().wait_for(|count| *count == 0).await;
     }
 
