@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use ironlb_bgp_proto::OwnAddresses;
 use ironlb_host::interfaces::{address_of, name_of_index};
-use ironlb_host::route::{Netlink, RouteError, has_gateway, interface_of};
+use ironlb_host::netlink::Netlink;
+use ironlb_host::route::{RouteError, has_gateway, interface_of};
 use rtnetlink::packet_route::address::{AddressHeaderFlags, AddressMessage};
 use rtnetlink::packet_route::link::LinkFlags;
 

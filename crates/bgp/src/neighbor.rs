@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use ironlb_host::interfaces::index_of;
-use ironlb_host::route::{Netlink, RouteError};
+use ironlb_host::netlink::Netlink;
+use ironlb_host::route::RouteError;
 use ironlb_model::{InterfaceName, Neighbor};
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::neighbour::{

@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use crate::backoff::Backoff;
-use crate::route::Netlink;
+use crate::netlink::Netlink;
 
 /// Messages within this time cause one reading. Chosen: longer than the kernel takes to send the few messages that one
 /// `ip` command causes.

@@ -15,6 +15,8 @@ pub mod cpu_share;
 mod incarnation;
 #[cfg(target_os = "linux")]
 pub mod interfaces;
+#[cfg(target_os = "linux")]
+pub mod netlink;
 mod panics;
 #[cfg(target_os = "linux")]
 pub mod path_probe;

@@ -12,7 +12,7 @@ use rtnetlink::packet_route::route::{RouteAttribute, RouteFlags, RouteMessage, R
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 use rtnetlink::{IpVersion, RouteMessageBuilder};
 
-use crate::route::Netlink;
+use crate::netlink::Netlink;
 
 /// `proto 74` in the output of `ip`. Chosen: neither Linux, iproute2, FRR nor Calico assigns this number.
 const PROTOCOL: RouteProtocol = RouteProtocol::Other(74);

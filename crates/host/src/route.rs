@@ -7,13 +7,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use futures::TryStreamExt as _;
 use ironlb_model::{DefaultGateway, InterfaceName, IpFamily, Prefix};
 use nix::errno::Errno;
+use rtnetlink::RouteMessageBuilder;
 use rtnetlink::packet_route::route::{
     RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteNextHopFlags, RouteType, RouteVia,
 };
-use rtnetlink::{Handle, RouteMessageBuilder, new_connection};
-use tokio::task::JoinSet;
 
 use crate::interfaces::name_of_index;
+use crate::netlink::Netlink;
 
 /// The kernel's errors if it would not send a packet: no route, or a route of type blackhole, unreachable or prohibit.
 const REFUSALS: [Errno; 4] = [Errno::ENETUNREACH, Errno::EINVAL, Errno::EHOSTUNREACH, Errno::EACCES];
@@ -32,24 +32,7 @@ pub enum RouteError {
     Netlink(#[from] rtnetlink::Error),
 }
 
-/// A netlink connection for a few requests. Opening the connection and the first answer take 28 us (measured). The
-/// connection ends when this value is dropped.
-#[derive(Debug)]
-pub struct Netlink {
-    pub handle: Handle,
-    _connection: JoinSet<()>,
-}
-
 impl Netlink {
-    /// # Errors
-    /// The process has too many open files.
-    pub fn connect() -> io::Result<Self> {
-        let (connection, handle, _messages) = new_connection()?;
-        let mut tasks = JoinSet::new();
-        tasks.spawn(connection);
-        Ok(Self { handle, _connection: tasks })
-    }
-
     /// The route to `address`; `None` if the kernel would not send there. For a packet that this node forwards,
     /// `forwarded` is its source and the index of the interface on which it arrived.
     ///

@@ -5,9 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::{BgpPlan, OnLinkPrefixes};
-use ironlb_host::route::{
-    Netlink, RouteError, default_gateway, default_next_hops, forwards_to_router, route_interface,
-};
+use ironlb_host::netlink::Netlink;
+use ironlb_host::route::{RouteError, default_gateway, default_next_hops, forwards_to_router, route_interface};
 use ironlb_model::{DefaultGateway, Interface, InterfaceName, IpFamily, Prefix, Timestamp};
 use tracing::{debug, info};
 

@@ -7,7 +7,7 @@ use std::io::{BufRead as _, BufReader};
 use std::time::Duration;
 
 use ironlb_announce::{Arrivals, KernelPaths};
-use ironlb_host::route::Netlink;
+use ironlb_host::netlink::Netlink;
 use ironlb_model::InterfaceName;
 
 /// Chosen: an administrator who corrects a setting waits this long for the report, and a check takes less than a

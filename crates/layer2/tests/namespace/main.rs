@@ -12,7 +12,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use ironlb_host::clock::now;
-use ironlb_host::route::{Netlink, RouteError, default_gateway, default_next_hops, route_interface};
+use ironlb_host::netlink::Netlink;
+use ironlb_host::route::{RouteError, default_gateway, default_next_hops, route_interface};
 use ironlb_layer2::{Config, DropReason, Heard, Lans, Layer2, Limits, Observation, Rate};
 use ironlb_layer2_proto::packet::{Packet, arp};
 use ironlb_model::{FrameKind, HostFrame, InterfaceName, IpFamily, MacAddr, Probe, ProbeKind, successor};

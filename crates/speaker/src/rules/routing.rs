@@ -8,8 +8,8 @@ use std::io;
 use std::net::IpAddr;
 
 use ironlb_announce::GatewayCheck;
+use ironlb_host::netlink::Netlink;
 use ironlb_host::policy_routing::{MarkRule, NextHop};
-use ironlb_host::route::Netlink;
 use ironlb_model::Replies;
 use ironlb_nftables_rules::RulePlan;
 use tracing::{debug, info, warn};
