@@ -104,8 +104,8 @@ mod tests {
             InterfaceNotFound InvalidField IpForwardingDisabled KubeProxyDown KubeProxyRulesMissing \
             Layer2 Layer2AndBgp MissingHelloKey MissingHellos MultipleResponders NftablesRulesMissing \
             NftablesRulesStuck NoArpReply \
-            NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFreeAddress NoLocalEndpoint NoLongerAdmitted NoLongerSelected \
-            NoMatchingEip NoSourceAddress NodeAddressWithIpvs NodeDrained NodeExcluded NodeNotOnSubnet NodeNotReady \
+            NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFailover NoFreeAddress NoLocalEndpoint NoLongerAdmitted \
+            NoLongerSelected NoMatchingEip NoSourceAddress NodeAddressWithIpvs NodeDrained NodeExcluded NodeNotOnSubnet NodeNotReady \
             NodeNotSelected NodePortsDiffer \
             NotAnnounced NotServed NotYetAnnounced OOMKilled OnNode OpenElbRunning OptInAnnotation \
             OtherLoadBalancer OtherLoadBalancerFound OtherNodePreferred PingsUnanswered PlaintextPassword \
