@@ -117,8 +117,15 @@ impl BadReturnPath {
         let mut problems = Vec::new();
         for (name, clients) in arrivals {
             let Some(nic) = interfaces.by_name.get(name).filter(|nic| nic.up) else { continue };
-            problems.extend(clients.iter().filter_map(|client| Self::diverted(nic, *client, interfaces, kernel)));
-            problems.extend(clients.iter().filter_map(|client| Self::of(nic, *client, kernel)));
+            for &client in clients {
+                let problem = Self::of(nic, client, kernel);
+                if has_route_into_own_network(nic, client, interfaces, kernel) {
+                    // The replies reach the client, so only a filter does harm.
+                    problems.extend(problem.filter(|problem| matches!(problem, Self::Filter { .. })));
+                } else {
+                    problems.extend(Self::diverted(nic, client, kernel).or(problem));
+                }
+            }
         }
         problems.into_iter().min()
     }
@@ -128,16 +135,9 @@ impl BadReturnPath {
         Self::of(nic, FAR, kernel)
     }
 
-    fn diverted(nic: &Interface, client: IpAddr, interfaces: &Interfaces, kernel: &KernelPaths) -> Option<Self> {
-        let network_of = |nic: &Interface| subnets(&nic.prefixes).find(|subnet| subnet.contains(&client));
-        let network = network_of(nic)?;
-        let route = kernel.routes.get(&client)?;
-        // The kernel uses only one of two interfaces in a network.
-        let is_direct = route.iter().any(|name| interfaces.by_name.get(name).and_then(network_of).is_some());
-        if is_direct {
-            return None;
-        }
-        Some(Self::Diverted { interface: nic.name.clone(), network, other: route.first()?.clone() })
+    fn diverted(nic: &Interface, client: IpAddr, kernel: &KernelPaths) -> Option<Self> {
+        let other = kernel.routes.get(&client)?.first()?.clone();
+        Some(Self::Diverted { interface: nic.name.clone(), network: network_of(nic, client)?, other })
     }
 
     fn of(nic: &Interface, client: IpAddr, kernel: &KernelPaths) -> Option<Self> {
@@ -152,6 +152,17 @@ impl BadReturnPath {
         // Replies to other networks may take any way, and a cluster without a default route has no clients there.
         near.map(|client| Self::NoRouteBack { interface, client, other: route.first().cloned() })
     }
+}
+
+fn network_of(nic: &Interface, client: IpAddr) -> Option<Prefix> {
+    subnets(&nic.prefixes).find(|subnet| subnet.contains(&client))
+}
+
+/// True if `nic` is in the client's network, and the route uses an interface in that network. The kernel uses only one of
+/// two such interfaces, which may be keepalived's macvlan.
+fn has_route_into_own_network(nic: &Interface, client: IpAddr, interfaces: &Interfaces, kernel: &KernelPaths) -> bool {
+    let mut route = kernel.routes.get(&client).into_iter().flatten().filter_map(|name| interfaces.by_name.get(name));
+    network_of(nic, client).is_some() && route.any(|other| network_of(other, client).is_some())
 }
 
 impl fmt::Display for BadReturnPath {
@@ -278,6 +289,29 @@ mod tests {
                 None,
                 "the kernel did not answer"
             );
+        }
+    }
+
+    #[test]
+    fn second_interface_in_the_network_is_a_problem_only_with_a_strict_filter() {
+        let vip = ip("10.7.0.9");
+        for (own, rp_filter, want) in [
+            (&["10.7.0.1/24"][..], 0, None),
+            (&["10.7.0.1/24"], 2, None),
+            (&["10.7.0.1/24"], 1, Some("Filter")),
+            (&[], 0, Some("NoRouteBack")),
+        ] {
+            let nics = [interface("eth0", own), interface("vrrp.51", &["10.7.0.2/24"])];
+            let interfaces = Interfaces { by_name: nics.map(|nic| (nic.name.clone(), nic)).into() };
+            let kernel = KernelPaths {
+                rp_filter: [("all".into(), rp_filter), ("eth0".into(), rp_filter)].into(),
+                routes: [(vip, ["vrrp.51".into()].into())].into(),
+                ..KernelPaths::default()
+            };
+
+            let found = BadReturnPath::find(&[("eth0".into(), [vip].into())].into(), &interfaces, &kernel);
+
+            assert_eq!(found.as_ref().map(crate::site::variant), want, "{own:?} {rp_filter}");
         }
     }
 
