@@ -147,6 +147,13 @@ async fn watch_lease(api: Api<Lease>, candidacy: Candidacy, changed: &Notify) ->
 /// The length of one watch. Chosen: kube accepts less than 295 s, and opening a watch costs little.
 const WATCH_SECONDS: u32 = 240;
 
+/// A write that works shows that reads work too, but an API server with a full etcd still answers reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Request {
+    Read,
+    Write,
+}
+
 struct Candidate {
     api: Api<Lease>,
     candidacy: Candidacy,
@@ -154,7 +161,8 @@ struct Candidate {
     publish: watch::Sender<State>,
     was_free: bool,
     acquired: Option<jiff::Timestamp>,
-    is_failing: bool,
+    /// The kind of request that has failed since the last recovery.
+    failing: Option<Request>,
     /// True if the log has said that this leader stops renewing.
     has_given_up: bool,
     /// The holder that was logged last.
@@ -172,7 +180,7 @@ impl Candidate {
             publish,
             was_free: false,
             acquired: None,
-            is_failing: false,
+            failing: None,
             has_given_up: false,
             logged_holder: None,
         }
@@ -239,7 +247,11 @@ impl Candidate {
         let lease = &self.candidacy.lease;
         match holder {
             Some(holder) if holder == self.candidacy.identity => info!(lease, "this replica holds the leader's Lease"),
-            Some(holder) => info!(lease, holder, "another replica holds the leader's Lease"),
+            Some(holder) => {
+                info!(lease, holder, "another replica holds the leader's Lease");
+                // This replica stops writing, and its next failure must be a warning again.
+                self.failing = None;
+            }
             None => info!(lease, "the leader's Lease is free"),
         }
     }
@@ -248,15 +260,15 @@ impl Candidate {
         let limit = self.candidacy.timing.request_timeout;
         match tokio::time::timeout(limit, self.api.get_opt(&self.candidacy.lease)).await {
             Ok(Ok(found)) => {
-                self.log_success();
+                self.log_success(Request::Read);
                 self.election.on_read(clock::now(), found.map(read_record));
             }
             Ok(Err(error)) => {
-                self.log_failure(&with_causes(&error));
+                self.log_failure(Request::Read, &with_causes(&error));
                 self.election.on_read_failed(clock::now());
             }
             Err(elapsed) => {
-                self.log_failure(&elapsed.to_string());
+                self.log_failure(Request::Read, &elapsed.to_string());
                 self.election.on_read_failed(clock::now());
             }
         }
@@ -283,7 +295,7 @@ impl Candidate {
         let now = clock::now();
         match outcome {
             Outcome::Written { version } | Outcome::Unchanged { version } => {
-                self.log_success();
+                self.log_success(Request::Write);
                 if update.is_taken {
                     self.was_free = was_free;
                 }
@@ -294,28 +306,27 @@ impl Candidate {
             // next attempt waits.
             Outcome::Gone if update.expected.is_some() => self.election.on_write_failed(now, Failure::Conflict),
             failed => {
-                self.log_failure(&described(&failed));
+                self.log_failure(Request::Write, &described(&failed));
                 self.election.on_write_failed(now, Failure::Unknown);
             }
         }
     }
 
     /// Logs only the change.
-    fn log_success(&mut self) {
-        if self.is_failing {
+    fn log_success(&mut self, request: Request) {
+        if self.failing.take_if(|failing| *failing <= request).is_some() {
             info!(lease = self.candidacy.lease, "the leader's Lease is accessible again");
         }
-        self.is_failing = false;
     }
 
     /// Logs only the change.
-    fn log_failure(&mut self, error: &str) {
-        if self.is_failing {
+    fn log_failure(&mut self, request: Request, error: &str) {
+        if self.failing.is_some() {
             debug!(lease = self.candidacy.lease, error, "still cannot read or write the leader's Lease");
         } else {
             warn!(lease = self.candidacy.lease, error, "cannot read or write the leader's Lease; trying again");
         }
-        self.is_failing = true;
+        self.failing = self.failing.max(Some(request));
     }
 
     fn lease(&self, update: &LeaseUpdate, renewed: jiff::Timestamp) -> Lease {

@@ -1,7 +1,8 @@
 //! Leader election with a real Lease.
 
-use std::sync::Arc;
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -171,8 +172,12 @@ async fn leader_without_api_server_stops_leading_by_the_clock() -> Result<()> {
 }
 
 #[tokio::test]
-async fn failed_creation_of_a_lease_is_retried_with_pauses() -> Result<()> {
+async fn failed_writes_are_retried_and_a_read_between_them_is_no_recovery() -> Result<()> {
     let clients = clients().await?;
+    let log = Log::default();
+    let writer = log.clone();
+    let subscriber = tracing_subscriber::fmt().with_env_filter("ironlb_k8s=debug").with_writer(move || writer.clone());
+    let _guard = tracing::subscriber::set_default(subscriber.finish());
     let mut tasks = JoinSet::new();
     let resign = CancellationToken::new();
     let candidacy = Candidacy {
@@ -182,8 +187,33 @@ async fn failed_creation_of_a_lease_is_retried_with_pauses() -> Result<()> {
         timing: TIMING,
     };
     let mut leadership = Leadership::start(clients.lease.clone(), candidacy, || true, resign.clone(), &mut tasks);
-    assert!(timeout(TIMING.retry_period * 3, leadership.gained()).await.is_err());
+    let third_failure = async {
+        while log.count("cannot read or write") < 3 {
+            assert!(timeout(TIMING.retry_period, leadership.gained()).await.is_err());
+        }
+    };
+    timeout(NEVER, third_failure).await?;
+    assert_eq!(log.count("accessible again"), 0);
     resign.cancel();
     assert_eq!(timeout(NEVER, tasks.join_next()).await?.context("a task")??, "leadership");
     Ok(())
+}
+
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Vec<u8>>>);
+
+impl Log {
+    fn count(&self, text: &str) -> usize {
+        String::from_utf8_lossy(&self.0.lock().unwrap()).matches(text).count()
+    }
+}
+
+impl io::Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().unwrap().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
