@@ -119,8 +119,8 @@ fn missing_hellos(missing: &BTreeMap<InterfaceName, (MissingHellos, WallTime)>) 
         ),
         MissingHellos::Unicast => format!(
             "hellos from another speaker arrive on {interfaces} by broadcast, but not by unicast, so a failover takes \
-             up to 12 s; allow unicast traffic to UDP port 1021, and connect no node through a wireless bridge that \
-             translates MAC addresses"
+             up to 12 s; allow unicast traffic to UDP port 1021, and check that no two nodes have the same MAC address, \
+             and that no wireless bridge translates a node's MAC address"
         ),
     };
     Some(problem(Reason::MissingHellos, message, since))
