@@ -52,13 +52,15 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
     let mut problems = Problems::of(ObjectRef::Eip(name.clone()));
 
     let included = read_address(address, &mut problems);
-    let (excluded, has_invalid_exclusion) = read_exclude(exclude.as_deref().unwrap_or_default(), &mut problems);
-    let pool = Pool::new(&included, &excluded);
     let span = Pool::new(&included, &[]);
+    let (excluded, has_invalid_exclusion) = read_exclude(exclude.as_deref().unwrap_or_default(), &span, &mut problems);
+    let pool = Pool::new(&included, &excluded);
     let (reservations, has_invalid_reservation) =
         reservation::read(reservations.as_deref().unwrap_or_default(), &pool, &mut problems);
 
     report_impossible_namespaces(namespaces.as_deref().unwrap_or_default(), &mut problems);
+    let of_namespaces = LabelSelector { match_labels: namespace_selector.clone(), match_expressions: None };
+    problems.report_impossible_label("spec.namespaceSelector", &of_namespaces);
 
     let is_layer2 = matches!(protocol, Some(Protocol::Layer2 | Protocol::Vip));
     let is_announced = is_layer2 || bgp.as_ref().is_none_or(|bgp| bgp.enabled != Some(false));
@@ -244,15 +246,18 @@ fn node_addresses(is_allowed: Option<bool>, include: &[AddressRange], problems: 
 
 /// The excluded ranges, and true if an exclusion cannot be read. Then the Eip allocates no address, because the
 /// exclusion may protect a host.
-fn read_exclude(exclude: &[String], problems: &mut Problems) -> (Vec<AddressRange>, bool) {
+fn read_exclude(exclude: &[String], span: &Pool, problems: &mut Problems) -> (Vec<AddressRange>, bool) {
     let mut excluded = Vec::new();
     let mut unreadable = false;
     for (index, text) in exclude.iter().enumerate() {
         let (ranges, bad) = address::parse_list(text);
+        let field = format!("spec.exclude[{index}]");
+        if let Some(range) = ranges.iter().find(|range| Pool::new(&[**range], &[]).intersection(span).is_empty()) {
+            problems.report_no_effect(&field, !span.is_empty(), &format!("{range} is not in spec.address"));
+        }
         excluded.extend(ranges);
         unreadable |= !bad.is_empty();
 
-        let field = format!("spec.exclude[{index}]");
         report_host_bits(&field, text, problems);
         for problem in bad {
             problems

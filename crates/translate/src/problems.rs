@@ -84,11 +84,20 @@ impl Problems {
     /// Reads a selector. A selector that cannot be read selects nothing.
     pub(crate) fn read_selector(&mut self, field: &str, given: Option<&LabelSelector>) -> Option<Selector> {
         given.map(|given| {
+            self.report_impossible_label(field, given);
             selector::read(given).unwrap_or_else(|message| {
                 self.report_invalid(field, format!("{message}; until this is corrected, the selector matches nothing"));
                 Selector::never()
             })
         })
+    }
+
+    /// Only a warning, because such a selector still has a meaning.
+    pub(crate) fn report_impossible_label(&mut self, field: &str, given: &LabelSelector) {
+        if let Err(problem) = selector::check_syntax(given) {
+            let rule = "write one key and one value, with letters, digits, '-', '_' and '.'";
+            self.add(field, IssueReason::Ignored, format!("{problem}, so no object has this label: {rule}"));
+        }
     }
 
     /// Reads a timer within bounds in seconds.

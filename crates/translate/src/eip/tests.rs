@@ -498,6 +498,28 @@ fn each_list_of_addresses_may_have_lines_and_extra_commas() {
 }
 
 #[test]
+fn value_without_an_effect_gets_a_warning_and_changes_no_address() {
+    let labels = json!({"team": "data,search"});
+    for (field, value, reported) in [
+        ("exclude", json!(["10.0.1.2"]), Some("spec.exclude[0]")),
+        ("exclude", json!(["fd00::2"]), Some("spec.exclude[0]")),
+        ("namespaceSelector", labels.clone(), Some("spec.namespaceSelector")),
+        ("namespaceSelector", json!({"team=data": ""}), Some("spec.namespaceSelector")),
+        ("serviceSelector", json!({"matchLabels": labels}), Some("spec.serviceSelector")),
+        ("namespaceSelector", json!({"example.com/team": "data", "empty": ""}), None),
+    ] {
+        let spec = json!({"address": "10.0.0.1-10.0.0.4", field: value});
+
+        let (read, issues) = eip(&api::Eip::new("pool", serde_json::from_value(spec).unwrap()));
+
+        let said: Vec<_> = issues.iter().map(|issue| (issue.field.as_str(), issue.reason)).collect();
+        assert_eq!(said, Vec::from_iter(reported.map(|field| (field, IssueReason::Ignored))), "{value}");
+        assert!(read.pool.size() == 4 && !read.withholds, "{value}");
+    }
+    assert_eq!(read(json!({"address": "10.0.0.1-10.0.0.4", "exclude": ["10.0.0.4-10.0.0.9"]})).1, [""; 0]);
+}
+
+#[test]
 fn an_impossible_namespace_gets_a_warning_and_still_limits_the_eip() {
     let (longest, too_long) = ("a".repeat(63), "a".repeat(64));
     let possible = ["t2", "2-t", &longest].map(|name| (name, true));
