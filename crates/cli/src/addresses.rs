@@ -114,6 +114,8 @@ fn table(rows: &[AddressRow]) -> Screen {
         let is_usual = [Reason::Layer2, Reason::Bgp, Reason::Layer2AndBgp].contains(&Reason::named(reason));
         let is_fine = *status == ConditionStatus::True || *reason == Reason::AddressHidden;
         let since = row.owners.first().and_then(|(_, since)| *since);
+        let outside = row.is_outside_eip.then_some(Reason::AddressNotInEip.name());
+        let reasons = (!is_usual).then_some(reason.as_str()).into_iter().chain(outside);
         let cells = [
             row.address.to_string(),
             named(row.services.iter()),
@@ -122,7 +124,7 @@ fn table(rows: &[AddressRow]) -> Screen {
             // A condition names no nodes for BGP.
             if is_usual && nodes(row).is_empty() { "one or more".to_owned() } else { nodes(row) },
             since.map(|since| api_time(since).0.to_string()).unwrap_or_default(),
-            if is_usual { String::new() } else { reason.clone() },
+            named(reasons),
         ];
         table.row(if is_fine { Tone::Plain } else { Tone::Bad }, cells);
     }
@@ -151,6 +153,7 @@ fn json(row: &AddressRow) -> Value {
         "address": row.address,
         "services": row.services.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "eip": row.eip,
+        "outsideEip": row.is_outside_eip,
         "protocol": row.protocol,
         "layer2": owners.collect::<Vec<_>>(),
         "bgp": row.advertisers.iter().map(|node| json!({"node": node})).collect::<Vec<_>>(),
@@ -174,6 +177,7 @@ mod tests {
                 address: ip(address),
                 services: vec![ServiceId::parse(service).unwrap()],
                 eip: Some(protocol.into()),
+                is_outside_eip: service == "dns/tcp",
                 protocol: Some(protocol.to_owned()),
                 owners: owners.iter().map(|node| ((*node).into(), Some(WallTime(60)))).collect(),
                 advertisers: advertisers.iter().map(|node| (*node).into()).collect(),

@@ -105,7 +105,7 @@ fn not_compared(service: &ServiceId, facts: &ClusterFacts, test: &Test) -> Objec
     } else if matches!(test, Test::Inside { .. }) {
         "Run the command on a machine outside the cluster."
     } else {
-        "Choose a Service that ironlb announces, and that has a TCP port with a node port."
+        "Choose a Service that ironlb announces, that admits this machine, and that has a TCP port with a node port."
     };
     let object = ObjectRef::Service(service.clone());
     let finding = ObjectFinding::new(Reason::ConnectionNotVerified.name(), object, "its nodes were not compared");

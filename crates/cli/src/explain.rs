@@ -11,7 +11,8 @@ use std::net::IpAddr;
 use anyhow::{Context, bail};
 use ironlb_diagnose::{Explanation, explain_with, explain_without_searches};
 use ironlb_k8s::read_once::{EndpointsOf, leader, read_cluster, read_speaker_set};
-use ironlb_model::{ExcludeLabel, Leader, Missing, Part, Pools, ServiceId, Snapshot};
+use ironlb_model::well_known::condition::ADDRESS_ASSIGNED;
+use ironlb_model::{Condition, ExcludeLabel, Leader, Missing, Part, Pools, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running, Unreachable};
 use crate::output::{Output, Screen};
@@ -21,8 +22,8 @@ use crate::output::{Output, Screen};
     "The Service's namespace. Defaults to the namespace of the kubeconfig context, or to all namespaces for an address"
 )))]
 pub(crate) struct Args {
-    /// What to explain (service, svc or address), optionally with the name, as in svc/web. Or an IP address.
-    #[arg(value_name = "TYPE[/NAME]|IP")]
+    /// A Service, as shop/web or svc/web, or an IP address. Or the type (service, svc or address) before a name.
+    #[arg(value_name = "NAMESPACE/NAME|TYPE[/NAME]|IP")]
     kind: String,
 
     /// The Service, as NAME or as NAMESPACE/NAME, or the IP address.
@@ -48,12 +49,26 @@ pub(crate) struct Page<'a> {
 impl Page<'_> {
     /// True if all objects could be read that decide about addresses. If not, the decision is not known here.
     pub(crate) fn is_decided(&self) -> bool {
-        !self.lacks(Part::Services) && !self.lacks(Part::Eips) && !self.lacks(Part::Namespaces)
+        let has_other_settings = self.is_served_by_conditions() && self.explanation.verdict.ours.is_err();
+        !self.lacks(Part::Services) && !self.lacks(Part::Eips) && !self.lacks(Part::Namespaces) && !has_other_settings
     }
 
     /// True if the reports of the speakers and the nodes could be read.
     pub(crate) fn knows_speakers(&self) -> bool {
         !self.lacks(Part::Speakers) && !self.lacks(Part::Nodes)
+    }
+
+    /// The condition that the Service should have now, or else, if objects are missing, the one that it has.
+    pub(crate) fn condition(&self, kind: &str) -> Option<&Condition> {
+        let Explanation { conditions, service, .. } = self.explanation;
+        let is_known = self.is_decided() && self.knows_speakers();
+        if is_known { &conditions[..] } else { &service.conditions }.iter().find(|condition| condition.kind == kind)
+    }
+
+    /// True if only its conditions show that ironlb serves the Service, because the controller's settings are unknown.
+    pub(crate) fn is_served_by_conditions(&self) -> bool {
+        let service = &self.explanation.service;
+        self.running.missing.is_some() && !service.deleting && service.condition(ADDRESS_ASSIGNED).is_some()
     }
 
     pub(crate) fn lacks(&self, part: Part) -> bool {
@@ -126,13 +141,12 @@ enum Query {
 }
 
 fn query(args: &Args, default_namespace: &str) -> anyhow::Result<Query> {
+    let text = args.kind.as_str();
+    let begins_like_ipv4 = text.split_once('.').is_some_and(|(first, _)| first.parse::<u16>().is_ok());
     let kind_and_name = match &args.name {
-        Some(name) => Some((args.kind.as_str(), name.as_str())),
-        // A text that begins with a digit or has a colon can be no type, so it is meant as an address.
-        None if args.kind.starts_with(|first: char| first.is_ascii_digit()) || args.kind.contains(':') => {
-            Some(("address", args.kind.as_str()))
-        }
-        None => args.kind.split_once('/'),
+        Some(name) => Some((text, name.as_str())),
+        None if begins_like_ipv4 || text.contains(':') => Some(("address", text)),
+        None => text.split_once('/'),
     };
     match kind_and_name {
         Some(("service" | "services" | "svc", name)) => service_id(args, name, default_namespace).map(Query::Service),
@@ -142,9 +156,8 @@ fn query(args: &Args, default_namespace: &str) -> anyhow::Result<Query> {
             };
             Ok(Query::Address(address.to_canonical()))
         }
-        _ => {
-            bail!("specify what to explain: expected svc/NAME, service NAME, service NAMESPACE/NAME, or an IP address")
-        }
+        Some(_) if args.name.is_none() => service_id(args, text, default_namespace).map(Query::Service),
+        _ => bail!("specify what to explain: expected NAMESPACE/NAME, svc/NAME, service NAME, or an IP address"),
     }
 }
 

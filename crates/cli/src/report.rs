@@ -106,7 +106,7 @@ async fn summary_files(client: &Client, facts: &ClusterFacts) -> Collected {
     let findings = doctor::examine(facts);
     vec![
         ("versions.json".to_owned(), Content::Json(versions)),
-        ("overview.txt".to_owned(), Content::Text(status::screen(facts).to_string())),
+        ("overview.txt".to_owned(), Content::Text(status::screen(facts, status::ServiceLists::Shown).to_string())),
         ("doctor.txt".to_owned(), Content::Text(findings.text().to_string())),
         ("doctor.json".to_owned(), Content::Json(findings.json())),
         ("bgp.json".to_owned(), Content::Json(bgp::json(&facts.statuses, facts.now))),

@@ -60,13 +60,12 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         let facts = ClusterFacts::read_all(&args.connection, &clients).await;
         Unreachable::check_result(&clients, &facts.installation.missing).map(|()| facts)
     };
-    let overview = |facts: &ClusterFacts| heading(&clients, facts.now).followed_by(screen(facts));
 
     if !args.wait {
         let facts = read().await?;
         let findings = examine(&facts);
         let text = || {
-            let mut screen = overview(&facts);
+            let mut screen = heading(&clients, facts.now).followed_by(screen(&facts, ServiceLists::Shown));
             findings.show_summary(&mut screen);
             screen
         };
@@ -81,11 +80,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             return Ok(NOT_KNOWN.into());
         }
     };
-    let text = || {
-        let mut screen = overview(&facts);
-        gate.show(&mut screen);
-        screen
-    };
+    let text = || heading(&clients, facts.now).followed_by(gate.screen(&facts));
     let json = || {
         let mut page = json_page(&facts);
         page["wait"] = gate.json();
@@ -95,8 +90,15 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     Ok(gate.awaited.exit_code().into())
 }
 
-pub(crate) fn screen(facts: &ClusterFacts) -> Screen {
-    render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing)
+/// Whether the overview lists the Services that lack an address or an announcement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ServiceLists {
+    Shown,
+    Omitted,
+}
+
+pub(crate) fn screen(facts: &ClusterFacts, lists: ServiceLists) -> Screen {
+    render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing, lists)
 }
 
 fn json_page(facts: &ClusterFacts) -> Value {
@@ -106,7 +108,13 @@ fn json_page(facts: &ClusterFacts) -> Value {
     page
 }
 
-fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Screen {
+fn render(
+    snapshot: &Snapshot,
+    running: &Running,
+    leader: Option<&Leader>,
+    missing: &[Missing],
+    lists: ServiceLists,
+) -> Screen {
     let lacks = |part| missing.iter().any(|missing| missing.part == part);
     let mut screen = Screen::default();
     screen.section("Controller", describe_controller(snapshot, running, leader, missing));
@@ -123,7 +131,7 @@ fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missi
         screen.section("Eips", describe_eips(snapshot, missing));
     }
     if is_active && !lacks(Part::Services) {
-        show_services(&mut screen, snapshot, missing);
+        show_services(&mut screen, snapshot, missing, lists);
     }
     screen.section("Left out", missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
     screen
@@ -461,7 +469,7 @@ impl Served {
     }
 }
 
-fn show_services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing]) {
+fn show_services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing], lists: ServiceLists) {
     let Served { all, without_address, not_announced, hidden } = Served::of(snapshot, missing);
     let with_address = all - without_address.len();
     let mut summary = format!("{with_address} of {all} have all their addresses; ");
@@ -472,8 +480,10 @@ fn show_services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing]) 
     summary.push_str(&format!("{} of {rest} are not announced", not_announced.len()));
     let tone = Tone::good_if(without_address.is_empty() && not_announced.is_empty());
     screen.section("Services that ironlb serves", [(tone, summary)]);
-    screen.section("Services waiting for an address", service_table(&without_address));
-    screen.section("Services with an address that is not announced", service_table(&not_announced));
+    if lists == ServiceLists::Shown {
+        screen.section("Services waiting for an address", service_table(&without_address));
+        screen.section("Services with an address that is not announced", service_table(&not_announced));
+    }
 }
 
 fn service_table(services: &[Lacking]) -> Lines {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ironlb_ipam::{ServiceVerdict, Vip, plan};
-use ironlb_model::well_known::condition::ANNOUNCED;
+use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{ConditionStatus, EipName, Missing, NodeName, Part, Reason, Service, ServiceId, Snapshot, WallTime};
 
 use crate::announcers::{ADVERTISED, Announcers};
@@ -18,6 +18,8 @@ pub struct AddressRow {
     pub services: Vec<ServiceId>,
     /// `None` if no Eip has the address.
     pub eip: Option<EipName>,
+    /// True if the Services keep the address, although no Eip would allocate it: it is in no range, or is excluded.
+    pub is_outside_eip: bool,
     /// As in [`Eip::protocols`](ironlb_model::Eip::protocols). `None` if it is not known.
     pub protocol: Option<String>,
     /// The nodes that answer in Layer 2, each with the time at which it took the address, if it reports that.
@@ -102,6 +104,7 @@ fn reported_row(vip: &Vip, service: &Service, announcers: &Announcers<'_>) -> Ad
         address: vip.address,
         services: vec![service.id.clone()],
         eip: vip.eip.clone(),
+        is_outside_eip: announcers.causes.eip(vip).is_none_or(|eip| !eip.pool.contains(vip.address)),
         protocol: announcers.causes.eip(vip).map(ironlb_model::Eip::protocols),
         owners: owners.collect(),
         advertisers: announcers.advertisers(vip.address).map(|report| report.node.clone()).collect(),
@@ -128,6 +131,7 @@ fn shown_row(service: &Service, address: IpAddr) -> AddressRow {
         address,
         services: vec![service.id.clone()],
         eip: shown::eip(service, address),
+        is_outside_eip: service.condition(ADDRESS_ASSIGNED).is_some_and(|one| one.reason == Reason::AddressNotInEip),
         protocol: protocol.map(str::to_owned),
         owners: owners.into_iter().map(|node| (node, None)).collect(),
         advertisers: Vec::new(),

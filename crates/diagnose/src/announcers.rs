@@ -16,6 +16,8 @@ use crate::obstacle::Protocol;
 use crate::text::{MAX_NAMED, joined};
 
 /// It names no node or router. Otherwise each node that joins or leaves would rewrite all Services.
+/// How the message of `Announced` begins if the Service has one address, and no node announces it.
+pub const NOT_ANNOUNCED: &str = "no node announces the address";
 pub(crate) const ADVERTISED: &str = "advertised by at least one node";
 
 /// The established sessions of a node, by BgpPeer, with the families that they carry.
@@ -499,7 +501,7 @@ impl<'a> Announcers<'a> {
             return None;
         }
         let (reason, cause) = self.causes.find_cause(vip, protocol, reported)?;
-        Some(found(ConditionStatus::False, reason, format!("no node announces the address ({cause})")))
+        Some(found(ConditionStatus::False, reason, format!("{NOT_ANNOUNCED} ({cause})")))
     }
 
     /// The finding for a `Local` Service whose endpoints are all on nodes without a BGP session.
@@ -533,7 +535,7 @@ impl<'a> Announcers<'a> {
 
     /// Quotes the nodes that report the reason with this name.
     fn finding_from_reports(&self, vip: &Vip, name: &'a str, reports: &[Withholding<'_>]) -> VipFinding<'a> {
-        let mut message = format!("no node announces the address ({})", quote_reports(reports, name));
+        let mut message = format!("{NOT_ANNOUNCED} ({})", quote_reports(reports, name));
         let reason = self.reason_for_tenant(vip, Reason::named(name));
         if reason == Reason::NoLocalEndpoint {
             // The controller does not know the endpoints.

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use ironlb_ipam::{Vip, plan};
 use ironlb_model::{
-    ConditionStatus, EipName, IpFamily, ObjectRef, Prefix, Reason, ReportedInterface, ServiceId, Severity, Snapshot,
-    SpeakerReport, subnets,
+    ConditionStatus, EipName, IpFamily, ObjectRef, Prefix, Reason, ReportedInterface, Service, ServiceId, Severity,
+    Snapshot, SpeakerReport, subnets,
 };
 
 pub use self::comparison::{ComparedNode, Comparison, plan_comparisons};
@@ -39,12 +39,14 @@ pub struct Target {
 }
 
 /// What is no [`Target`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Untested {
     /// The number of TCP ports on addresses that are known to fail.
     pub unannounced: usize,
     /// The number of announced addresses without a TCP port.
     pub without_tcp: usize,
+    /// The Services whose `loadBalancerSourceRanges` certainly exclude this machine.
+    pub excluding: BTreeSet<ServiceId>,
 }
 
 /// The result for one [`Target`].
@@ -110,16 +112,17 @@ impl fmt::Display for Outcome {
 /// One target for each TCP port of each announced address.
 ///
 /// The first targets cover all Eips, and then all addresses. So a Service with many ports cannot use up the limit of
-/// the test. `only` limits the test to one Service.
+/// the test. `only` limits the test to one Service. `own` has the addresses of this machine.
 #[must_use]
 pub fn connection_targets(
     snapshot: &Snapshot,
     ironlb: &Installation,
     only: Option<&ServiceId>,
+    own: &[Prefix],
 ) -> (Vec<Target>, Untested) {
     let announcers = Announcers::new(snapshot);
     let mut by_address: BTreeMap<IpAddr, Vec<Target>> = BTreeMap::new();
-    let mut unannounced = 0;
+    let mut untested = Untested::default();
     for entry in plan(snapshot, &visible_overlay(snapshot)).services {
         if only.is_some_and(|id| *id != entry.service.id) {
             continue;
@@ -128,7 +131,11 @@ pub fn connection_targets(
         for vip in &entry.verdict.vips {
             if !should_answer(vip, &entry.service.id, &announcers) || entry.service.is_closed(IpFamily::of(vip.address))
             {
-                unannounced += details.map_or(0, |details| details.tcp_ports.len());
+                untested.unannounced += details.map_or(0, |details| details.tcp_ports.len());
+                continue;
+            }
+            if admits(&entry.service, vip.address, own) == Some(false) {
+                untested.excluding.insert(entry.service.id.clone());
                 continue;
             }
 
@@ -142,8 +149,8 @@ pub fn connection_targets(
         }
     }
 
-    let without_tcp = by_address.values().filter(|targets| targets.is_empty()).count();
-    (interleave_targets(by_address), Untested { unannounced, without_tcp })
+    untested.without_tcp = by_address.values().filter(|targets| targets.is_empty()).count();
+    (interleave_targets(by_address), untested)
 }
 
 /// True if ironlb knows no reason why a connection to this vip would fail.
@@ -287,17 +294,20 @@ fn has_working_sibling(attempt: &Attempt, attempts: &[Attempt]) -> bool {
     })
 }
 
-/// True if `loadBalancerSourceRanges` certainly allows this machine. Behind a router, the source may be that of a NAT
-/// gateway.
+/// True if `loadBalancerSourceRanges` certainly allows this machine.
 fn is_allowed_source(snapshot: &Snapshot, target: &Target, own: &[Prefix]) -> bool {
-    let vip = target.address.ip();
-    let Some(service) = snapshot.services.get(&target.service) else { return true };
+    snapshot.services.get(&target.service).is_none_or(|service| admits(service, target.address.ip(), own) == Some(true))
+}
+
+/// Whether `loadBalancerSourceRanges` allows this machine. `None` behind a router, where the source may be that of a NAT
+/// gateway.
+fn admits(service: &Service, vip: IpAddr, own: &[Prefix]) -> Option<bool> {
     if service.admits_all_clients(IpFamily::of(vip)) {
-        return true;
+        return Some(true);
     }
     let ranges = service.source_ranges.as_deref().unwrap_or_default();
-    let mut sources = own.iter().filter(|own| is_on_link(&[**own], vip));
-    sources.any(|own| ranges.iter().any(|range| range.contains(&own.addr())))
+    let mut sources = own.iter().filter(|own| is_on_link([*own], vip));
+    is_on_link(own, vip).then(|| sources.any(|own| ranges.iter().any(|range| range.contains(&own.addr()))))
 }
 
 /// Warns a BGP client in the subnet of the nodes. No connection shows this risk, because a redirect does harm only when

@@ -16,6 +16,7 @@ use ironlb_model::{
 
 use crate::announcers::Announcers;
 use crate::failed_nodes::pods_on_failed_nodes;
+use crate::failover::why_no_failover;
 use crate::maintenance::{bgp_advice, handovers};
 use crate::obstacle::{Obstacle, preferred_nodes};
 use crate::service::{visible_conditions, visible_overlay};
@@ -64,6 +65,8 @@ pub struct VipReport {
     pub conflict: Option<AddressConflict>,
     /// What to do about each cordoned or drained node that still announces the vip.
     pub before_reboot: Vec<String>,
+    /// Why no other node can take the vip over, if the cause is the interfaces of the nodes.
+    pub no_failover: Option<String>,
 }
 
 /// Explains the decision on one Service. `None` if the Service does not exist.
@@ -160,6 +163,7 @@ fn vip_report(
         withheld: announcers.withheld(vip.address),
         conflict: overlay.conflicts.get(&vip.address).cloned(),
         before_reboot: before_reboot(snapshot, vip, announcers, exclude_label),
+        no_failover: announcers.causes.eip(vip).and_then(|eip| why_no_failover(snapshot, eip, vip.address)),
         vip: vip.clone(),
     }
 }

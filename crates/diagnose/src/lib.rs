@@ -29,6 +29,7 @@ mod connections;
 mod eip;
 mod explain;
 mod failed_nodes;
+mod failover;
 mod finding;
 mod maintenance;
 mod moves;
@@ -40,7 +41,7 @@ mod tenant;
 mod text;
 
 pub use addresses::{AddressRow, Announced, addresses, relies_on_conditions};
-pub use announcers::Announcers;
+pub use announcers::{Announcers, NOT_ANNOUNCED};
 pub use bgp::{conf_conditions, conf_nodes, peer_conditions, peer_nodes, sessions};
 pub use checks::findings;
 pub use condition::{condition, is_own_condition};
@@ -57,7 +58,7 @@ pub use moves::{Moves, moves};
 pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
 pub use service::{ServiceState, incomplete_source_ranges, private_class_advice, service_conditions, service_states};
 pub use tenant::is_up_to_tenant;
-pub use text::{MAX_NAMED, counted, escaped, named, needs_escape};
+pub use text::{MAX_NAMED, counted, escaped, named, named_up_to, needs_escape};
 
 #[cfg(test)]
 mod testing;

@@ -11,6 +11,7 @@ use ironlb_model::{
 };
 
 use crate::failed_nodes::failure_of;
+use crate::failover::is_beside;
 use crate::obstacle::{Obstacle, node_obstacle};
 use crate::text::{MAX_NAMED, joined};
 
@@ -166,8 +167,7 @@ impl OwnedVip<'_> {
     /// True if the node could answer on the owner's LAN.
     fn is_on_lan(&self, node: &Node) -> bool {
         let Some(own) = self.interface else { return true };
-        let shares_subnet = |nic: &Nic<'_>| nic.subnets().any(|subnet| own.subnets().any(|same| same == subnet));
-        self.allowed_interfaces(node).iter().any(|nic| self.is_on_subnet(nic) || shares_subnet(nic))
+        self.allowed_interfaces(node).iter().any(|nic| is_beside(nic, &own, self.address))
     }
 
     fn is_on_subnet(&self, nic: &Nic<'_>) -> bool {

@@ -79,8 +79,8 @@ pub struct ServiceState {
     pub service: Arc<Service>,
     pub assigned: Condition,
     pub announced: Option<Condition>,
-    /// The addresses that the Service gets, and that its status does not show yet.
-    pub unwritten: Vec<IpAddr>,
+    /// True if the Service gets an address that its status does not show yet. Only the leader knows which one.
+    pub has_unwritten: bool,
 }
 
 /// The state of each Service that ironlb serves. If objects are `missing` that decide it, the conditions on the
@@ -103,8 +103,8 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
         } else {
             (shown(ADDRESS_ASSIGNED).unwrap_or_else(not_written), shown(ANNOUNCED))
         };
-        let unwritten = verdict.vips.iter().filter(|vip| vip.is_new).map(|vip| vip.address).collect();
-        states.push(ServiceState { service, assigned, announced, unwritten });
+        let has_unwritten = verdict.vips.iter().any(|vip| vip.is_new);
+        states.push(ServiceState { service, assigned, announced, has_unwritten });
     }
     states
 }

@@ -8,9 +8,14 @@ pub const MAX_NAMED: usize = 3;
 
 /// The first names, and the number of the others.
 pub fn named(all: impl Iterator<Item = impl Display>) -> String {
+    named_up_to(MAX_NAMED, all)
+}
+
+/// As [`named`], with another limit.
+pub fn named_up_to(limit: usize, all: impl Iterator<Item = impl Display>) -> String {
     let all: Vec<String> = all.map(|one| one.to_string()).collect();
-    let more = all.len().saturating_sub(MAX_NAMED);
-    let first = joined(all.into_iter().take(MAX_NAMED), ", ");
+    let more = all.len().saturating_sub(limit);
+    let first = joined(all.into_iter().take(limit), ", ");
     if more > 0 { format!("{first} and {more} more") } else { first }
 }
 

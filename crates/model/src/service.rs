@@ -230,6 +230,9 @@ pub struct Service {
     /// True if only the annotation of the cloud providers restricts the clients. kube-proxy ignores it.
     #[serde(skip)]
     pub has_ranges_only_in_annotation: bool,
+    /// True if a port has a `nodePort`. kube-proxy applies no source ranges to it.
+    #[serde(skip)]
+    pub has_node_ports: bool,
     /// The ports.
     pub ports: BTreeSet<Port>,
     /// The ports that have a name.
@@ -476,6 +479,7 @@ impl Service {
             status_writer: None,
             proxied: None,
             has_ranges_only_in_annotation: false,
+            has_node_ports: false,
             wanted_eip: None,
             eip_source: None,
             requested,

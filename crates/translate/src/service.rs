@@ -94,6 +94,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         source_ranges: ranges.map(source_ranges),
         unrestricted_families: ranges.map(unrestricted_families).unwrap_or_default(),
         has_ranges_only_in_annotation: annotated_ranges.is_some_and(restricts_clients),
+        has_node_ports: spec.ports.iter().flatten().any(|port| port.node_port.is_some_and(|number| number != 0)),
         ports: spec.ports.iter().flatten().filter_map(port).collect(),
         port_names: spec.ports.iter().flatten().filter_map(named_port).collect(),
         selector: metadata::pairs(spec.selector.as_ref()),

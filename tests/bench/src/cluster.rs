@@ -225,6 +225,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         source_ranges: None,
         unrestricted_families: Box::default(),
         has_ranges_only_in_annotation: false,
+        has_node_ports: false,
         proxied: None,
         ports: [80, 443].map(|number| Port { transport: Transport::Tcp, number }).into(),
         selector: [("app", id.name.as_str())].into(),

@@ -88,6 +88,7 @@ pub fn service(id: &str) -> Service {
         source_ranges: None,
         unrestricted_families: Box::default(),
         has_ranges_only_in_annotation: false,
+        has_node_ports: false,
         proxied: None,
         ports: [tcp(80)].into(),
         selector: Labels::default(),

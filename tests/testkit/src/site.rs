@@ -65,6 +65,7 @@ pub fn service(name: &str, vips: &[IpAddr]) -> Service {
         source_ranges: None,
         unrestricted_families: Box::default(),
         has_ranges_only_in_annotation: false,
+        has_node_ports: false,
         proxied: None,
         ports: BTreeSet::from([Port { transport: Transport::Tcp, number: 80 }]),
         selector: Labels::default(),

@@ -33,7 +33,7 @@ pub(super) async fn test(facts: &ClusterFacts, requested: Option<&ServiceId>, fo
         return Test::Inside { place };
     }
 
-    let (mut targets, untested) = connection_targets(snapshot, &facts.installation, requested);
+    let (mut targets, untested) = connection_targets(snapshot, &facts.installation, requested, &own);
     let over_limit = targets.len().saturating_sub(MAX_CONNECTIONS);
     targets.truncate(MAX_CONNECTIONS);
     let deadline = Instant::now() + REPEAT_UNTIL;

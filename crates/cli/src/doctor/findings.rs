@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ironlb_diagnose::{Comparison, MAX_NAMED, ObjectFinding, Untested, counted};
+use ironlb_diagnose::{Comparison, MAX_NAMED, ObjectFinding, Untested, counted, named};
 use ironlb_model::{Reason, Severity};
 use serde_json::{Value, json};
 
@@ -43,7 +43,7 @@ pub(super) struct Done {
 
 impl Done {
     fn text(&self) -> String {
-        let Untested { unannounced, without_tcp } = self.untested;
+        let Untested { unannounced, without_tcp, ref excluding } = self.untested;
         let all = counted(self.tried + self.without_route + unannounced, "Service port");
         let mut text = format!("This machine connected to {} of {all}.", self.connected);
         for (count, noun, why) in [
@@ -56,6 +56,10 @@ impl Done {
             if count > 0 {
                 text += &format!(" Not tested: {} {why}.", counted(count, noun));
             }
+        }
+        if !excluding.is_empty() {
+            let services = named(excluding.iter());
+            text += &format!(" Not tested, because loadBalancerSourceRanges excludes this machine: {services}.");
         }
         text
     }
@@ -78,7 +82,7 @@ impl Test {
             Self::Inside { place } => {
                 format!("{untested} A test {place} would bypass that path. {elsewhere}, or send a request from there.")
             }
-            Self::Done(Done { tried: 0, without_route: 0, .. }) => {
+            Self::Done(Done { tried: 0, without_route: 0, untested, .. }) if untested.excluding.is_empty() => {
                 "No connection was tested, because no announced address with a TCP port was found.".to_owned()
             }
             Self::Done(done) => done.text(),
@@ -275,7 +279,7 @@ fn show_cases(screen: &mut Screen, cases: &Cases) {
 
     for (message, objects) in cases.iter().take(MAX_NAMED) {
         let colon = if message.is_empty() { "" } else { ": " };
-        screen.line(Tone::Plain, &format!("  {}{colon}{message}", ironlb_diagnose::named(objects.iter())));
+        screen.line(Tone::Plain, &format!("  {}{colon}{message}", named(objects.iter())));
     }
 
     let others: usize = cases.iter().skip(MAX_NAMED).map(|(_, objects)| objects.len()).sum();

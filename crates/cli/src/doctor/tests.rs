@@ -2,6 +2,7 @@
 
 mod agreement;
 mod bgp;
+mod failover;
 mod interfaces_and_ports;
 mod maintenance;
 mod migration;
@@ -20,6 +21,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::cluster::Running;
+use crate::status::ServiceLists;
 use crate::status::wait::wait;
 
 fn typed<T: DeserializeOwned>(object: &Value) -> T {
@@ -368,7 +370,7 @@ fn node_that_is_off_is_an_error_only_if_the_others_cannot_fail_over() {
 fn status_shows_the_sessions_and_ends_with_the_result() {
     let text = |patch: &Value| {
         let facts = facts(patch);
-        let mut screen = crate::status::screen(&facts);
+        let mut screen = crate::status::screen(&facts, ServiceLists::Shown);
         examine(&facts).show_summary(&mut screen);
         screen.to_string()
     };
@@ -515,7 +517,7 @@ fn hidden_address_is_a_problem_only_inside_an_aggregate() {
     };
 
     assert_rows([(hides(json!({})), ""), (hides(json!({"aggregationLength": 30})), "Warning FieldIgnored")]);
-    let status = crate::status::screen(&facts(&hides(json!({})))).to_string();
+    let status = crate::status::screen(&facts(&hides(json!({}))), ServiceLists::Shown).to_string();
     assert!(status.contains("hides 1 of those, and 0 of the others are not announced"), "{status}");
 }
 
@@ -624,6 +626,22 @@ async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
     }
 }
 
+#[tokio::test]
+async fn a_wait_lists_each_service_once() {
+    let pending = |eip: &str| {
+        let mut pending = service("192.0.2.101");
+        merge(&mut pending, &json!({"metadata": {"annotations": {"ironlb.io/eip": eip}}, "status": null}));
+        pending
+    };
+    let patch = json!({"Service typo": pending("typo"), "Service waits": pending("lan"),
+                       "Eip lan": {"spec": {"address": "192.0.2.100"}}});
+
+    let (facts, gate) = wait(Duration::ZERO, async || Ok(facts(&patch))).await.unwrap();
+
+    let text = gate.screen(&facts).to_string();
+    assert_eq!(["shop/typo", "shop/waits"].map(|name| text.matches(name).count()), [1, 1], "{text}");
+}
+
 #[test]
 fn cause_is_named_if_the_objects_have_it() {
     let text = |facts: &ClusterFacts| examine(facts).text().to_string();
@@ -633,7 +651,10 @@ fn cause_is_named_if_the_objects_have_it() {
         .refusals
         .insert(ObjectRef::Service(ServiceId::new("shop", "web")), "policy freeze denied it".to_owned());
     assert_eq!(names(&refused), "Error StatusNotWritten");
-    assert!(text(&refused).contains("policy freeze denied it; meanwhile no other Service gets 192.0.2.100"));
+    assert!(
+        text(&refused).contains("Service shop/web: policy freeze denied it\n"),
+        "only the leader knows the address"
+    );
 
     let mut refused = facts(&with_conditions("BgpPeer leaf", &[]));
     refused.installation.refusals.insert(ObjectRef::BgpPeer("leaf".to_owned()), "webhook".to_owned());

@@ -42,9 +42,12 @@ fn service(page: &Page<'_>, is_alone: bool) -> Value {
 
     json!({
         "service": explanation.service.id.to_string(),
-        "served": explanation.verdict.ours.is_ok(),
+        "served": explanation.verdict.ours.is_ok() || page.is_served_by_conditions(),
         "servedMessage": words::served(page),
         "requests": words::requests(&explanation.service),
+        "ports": explanation.service.ports.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "externalTrafficPolicy": words::traffic_policy(explanation.service.traffic_policy),
+        "loadBalancerSourceRanges": explanation.service.source_ranges,
         "searches": (page.is_decided() && !explanation.families.is_empty()).then(|| searches.collect::<Vec<_>>()),
         "addresses": addresses.collect::<Vec<_>>(),
         "conditions": explanation.service.conditions.iter().map(condition).collect::<Vec<_>>(),

@@ -1,10 +1,10 @@
 //! What the user can do next.
 
 use ironlb_api::names::annotation;
-use ironlb_diagnose::{MAX_NAMED, incomplete_source_ranges, private_class_advice};
+use ironlb_diagnose::{Explanation, MAX_NAMED, incomplete_source_ranges, private_class_advice};
 use ironlb_ipam::NotOurs;
-use ironlb_model::well_known::condition::ANNOUNCED;
-use ironlb_model::{ConditionStatus, IpFamily, Reason};
+use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
+use ironlb_model::{Condition, ConditionStatus, IpFamily, Reason, Service, Severity};
 
 use crate::explain::{Page, words};
 
@@ -14,29 +14,30 @@ pub(super) const NOTHING: &str = "nothing";
 /// What the user can do next. The most urgent step is first. Never empty.
 pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     let mut steps = Vec::new();
-    for missing in page.missing.iter().filter(|missing| missing.is_forbidden) {
-        steps.push(format!("for the full output, ask for permission to {}", missing.part.permission()));
-    }
-
-    if let Err(why) = page.explanation.verdict.ours {
+    if let Err(why) = page.explanation.verdict.ours
+        && !page.is_served_by_conditions()
+    {
         steps.extend(opt_in_advice(why, page));
     } else {
         steps.extend(controller_advice(page));
         if page.is_decided() {
-            let service = &page.explanation.service;
-            let verdict = &page.explanation.verdict;
-            steps.extend(verdict.unmet.iter().map(|cause| format!("{}: {}", cause.reason(), cause.message(service))));
-            steps.extend(verdict.notes.iter().map(|note| words::with_names(note, service)));
+            let Explanation { service, verdict, .. } = page.explanation;
+            steps.extend(verdict.unmet.iter().chain(&verdict.notes).map(|cause| words::with_names(cause, service)));
             steps.extend(verdict.advice.clone());
             steps.extend(incomplete_source_ranges(service, service.was_served() && verdict.is_served_alone()));
+        } else {
+            steps.extend(shown_address_problem(&page.explanation.service));
         }
         steps.extend(failed_nodes(page));
         steps.extend(announcement_problem(page).or_else(|| sharer_without_pods(page)));
         steps.extend(kube_proxy_waits(page));
         steps.extend(conflicts(page));
         if steps.is_empty() && !page.explanation.issues.is_empty() {
-            steps.push("correct the problems listed above".to_owned());
+            steps.push("correct the problems in the objects, which are listed below".to_owned());
         }
+        steps.extend(open_node_ports(&page.explanation.service).map(str::to_owned));
+        let alone = page.explanation.vips.iter().filter_map(|report| report.no_failover.as_ref());
+        steps.extend(alone.map(|why| format!("{}: {why}", Reason::NoFailover)));
         let before_reboot = page.explanation.vips.iter().flat_map(|report| report.before_reboot.iter().take(MAX_NAMED));
         steps.extend(before_reboot.map(|step| format!("{}: {step}", Reason::RebootNotSafe)));
     }
@@ -108,24 +109,42 @@ fn controller_advice(page: &Page<'_>) -> Option<String> {
     })
 }
 
+/// What the controller has written, for a user who cannot read all objects that decide about addresses.
+fn shown_address_problem(service: &Service) -> Option<String> {
+    let Some(Condition { reason, message, .. }) = service.condition(ADDRESS_ASSIGNED) else {
+        let step = "ironlb has written no condition on this Service; if this persists, ask an administrator to run this \
+                    command, which then shows whether ironlb runs and serves it";
+        return Some(step.to_owned());
+    };
+    if Reason::named(reason).severity() == Severity::Info {
+        return incomplete_source_ranges(service, service.was_served());
+    }
+    Some(format!("{reason}: {message}"))
+}
+
+fn open_node_ports(service: &Service) -> Option<&'static str> {
+    let restricts_clients = service.families.iter().any(|family| !service.admits_all_clients(*family));
+    (restricts_clients && service.has_node_ports).then_some(
+        "its node ports bypass loadBalancerSourceRanges, so they admit every client that reaches a node; if no client \
+         needs them, set spec.allocateLoadBalancerNodePorts: false and remove the nodePort of each port \
+         (docs/services.md#networkpolicy-and-loadbalancersourceranges)",
+    )
+}
+
 fn failed_nodes(page: &Page<'_>) -> Option<String> {
     let reason = Reason::PodsOnFailedNodes;
     Some(format!("{reason}: {}. {}", page.explanation.pods_on_failed_nodes.as_ref()?, reason.fix()))
 }
 
 fn announcement_problem(page: &Page<'_>) -> Option<String> {
-    let has_address = page.explanation.verdict.vips.iter().any(|vip| !vip.is_new);
-    if !has_address || !page.knows_speakers() || !page.is_decided() {
-        return None;
-    }
-    let condition = page.explanation.conditions.iter().find(|condition| condition.kind == ANNOUNCED)?;
+    let condition = page.condition(ANNOUNCED)?;
     if condition.status != ConditionStatus::True {
         return Some(format!("{}: {}", condition.reason, condition.message));
     }
 
-    // A node answers for such an address, but clients may have no route to it.
-    let reason = Reason::AddressOutsideSubnet;
-    (condition.reason == reason).then(|| format!("{reason}: {}", reason.fix()))
+    // A node answers, but clients may not reach it there.
+    let reason = Reason::named(&condition.reason);
+    (reason.severity() != Severity::Info).then(|| format!("{reason}: {}", reason.fix()))
 }
 
 /// The conditions do not show this, because the address stays announced for its other Services.

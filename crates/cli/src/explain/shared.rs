@@ -7,7 +7,7 @@ use ironlb_diagnose::{VipReport, counted, named};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, ServiceId};
 
-use super::text::{by_nodes, endpoints, plain, preference, problems};
+use super::text::{by_nodes, endpoints, left_out, plain, preference, problems};
 use super::{Page, next};
 use crate::output::Screen;
 use crate::table::{MAX_LISTED, Table, with_rest};
@@ -25,13 +25,14 @@ pub(super) fn render(address: IpAddr, pages: &[Page<'_>]) -> Screen {
     );
 
     let nodes = report.filter(|_| first.knows_speakers()).map(announced);
-    screen.section("Announced", plain(nodes.unwrap_or_default()));
+    let shown = || first.condition(ANNOUNCED).map(|condition| condition.message.clone()).into_iter().collect();
+    screen.section("Announced", plain(nodes.unwrap_or_else(shown)));
+    screen.section("Next", steps(pages));
     screen.section("Services", services(pages));
     let problems: BTreeSet<String> = pages.iter().flat_map(problems).collect();
     let listed = problems.iter().take(MAX_LISTED).map(|problem| (Tone::Bad, problem.clone()));
     screen.section("Problems in objects", with_rest(listed.collect(), problems.len()));
-    screen.section("Left out", first.missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
-    screen.section("Next", steps(pages));
+    screen.section("Left out", left_out(first));
     screen
 }
 
@@ -43,12 +44,9 @@ fn announced(report: &VipReport) -> Vec<String> {
 }
 
 /// The condition that says most about the Service: a missing address, or else its announcement.
-fn state<'p>(page: &Page<'p>) -> Option<&'p Condition> {
-    let is_known = page.is_decided() && page.knows_speakers();
-    let conditions = if is_known { &page.explanation.conditions } else { &page.explanation.service.conditions };
-    let of_kind = |kind: &str| conditions.iter().find(|condition| condition.kind == kind);
-    let unassigned = of_kind(ADDRESS_ASSIGNED).filter(|condition| condition.status != ConditionStatus::True);
-    unassigned.or(of_kind(ANNOUNCED))
+fn state<'p>(page: &'p Page<'_>) -> Option<&'p Condition> {
+    let unassigned = page.condition(ADDRESS_ASSIGNED).filter(|condition| condition.status != ConditionStatus::True);
+    unassigned.or(page.condition(ANNOUNCED))
 }
 
 fn services(pages: &[Page<'_>]) -> Vec<(Tone, String)> {
@@ -84,6 +82,6 @@ fn steps(pages: &[Page<'_>]) -> Vec<(Tone, String)> {
         if services.len() == pages.len() { step } else { format!("{}: {step}", named(services.iter())) }
     });
     let mut lines = with_rest(plain(lines).collect(), total);
-    lines.push((Tone::Plain, "for all details of one Service, run: ironlb explain service NAMESPACE/NAME".to_owned()));
+    lines.push((Tone::Plain, "for all details of one Service, run: ironlb explain NAMESPACE/NAME".to_owned()));
     lines
 }

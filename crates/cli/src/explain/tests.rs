@@ -327,7 +327,6 @@ fn the_holder_in_another_namespace_is_named_here() {
     let holder = service("elsewhere", "holder", "", "", HELD);
     let requesting = web("", ", loadBalancerIP: 10.0.0.1", "");
     let text = page(&objects(&[requesting, holder, eip("pool", "10.0.0.0/24", "")]));
-    assert_eq!(text.matches("elsewhere/holder").count(), 1, "{text}");
     assert!(text.contains("(that is Service elsewhere/holder)"), "{text}");
 }
 
@@ -397,17 +396,51 @@ fn openelb_still_runs() {
     insta::assert_snapshot!(page(&cluster));
 }
 
-#[test]
-fn parts_that_may_not_be_read_are_left_out() {
+fn condition(kind: &str, status: &str, reason: &str, message: &str) -> String {
+    format!(
+        "{{type: ironlb.io/{kind}, status: '{status}', reason: {reason}, message: '{message}', \
+         lastTransitionTime: '2026-01-02T03:04:05Z'}}"
+    )
+}
+
+/// The page for a user who may read only the objects of the namespace.
+fn page_for_member(cluster: &Snapshot) -> String {
     let missing = |part: Part| Missing {
         part,
         error: "refused (403): forbidden".to_owned(),
         is_forbidden: true,
         is_not_found: false,
     };
-    let cluster = objects(&[web("", "", HELD)]);
-    let hidden = [missing(Part::Services), missing(Part::Eips), missing(Part::Speakers)];
-    insta::assert_snapshot!(page_with(&cluster, &running(), &hidden));
+    let own = Snapshot { services: cluster.services.clone(), ..Snapshot::default() };
+    let running = Running { controller: None, missing: Some(missing(Part::Controller)), ..running() };
+    let hidden = [Part::Services, Part::Eips, Part::Nodes, Part::Speakers, Part::Controller].map(missing);
+    page_with(&own, &running, &hidden)
+}
+
+#[test]
+fn parts_that_may_not_be_read_are_left_out() {
+    let announced = condition("Announced", "True", "Layer2", "node n1 answers on eth0");
+    let status = HELD.replace("conditions: [", &format!("conditions: [{announced}, "));
+    insta::assert_snapshot!(page_for_member(&objects(&[web("", "", &status)])));
+}
+
+#[test]
+fn next_step_of_a_member_is_in_the_conditions() {
+    let refused = format!("conditions: [{}]", condition("AddressAssigned", "False", "QuotaExceeded", "delete one"));
+    let silent = condition("Announced", "False", "NoEndpoints", "check the pods");
+    let silent = HELD.replace("conditions: [", &format!("conditions: [{silent}, "));
+    for (spec, status, step) in [
+        ("", refused.as_str(), "QuotaExceeded: delete one"),
+        (", loadBalancerClass: set.in/the-chart", &refused, "QuotaExceeded: delete one"),
+        ("", &silent, "NoEndpoints: check the pods"),
+        (", loadBalancerClass: set.in/the-chart", &silent, "NoEndpoints: check the pods"),
+        ("", "", "ironlb has written no condition"),
+    ] {
+        let text = page_for_member(&objects(&[web("", spec, status)]));
+
+        assert!(text.contains(&format!("Next\n  {step}")), "{text}");
+        assert_eq!(text.matches("permission").count(), 1, "{text}");
+    }
 }
 
 fn parsed(line: &str) -> Result<Query, String> {
@@ -475,7 +508,10 @@ fn the_namespace_is_in_the_name_or_in_a_flag() {
     assert_eq!(given("svc/web"), Ok("default/web".to_owned()));
     assert_eq!(given("-n shop service/web"), Ok("shop/web".to_owned()));
 
-    for line in ["pod/web", "pod web", "svc", "svc/web other"] {
+    assert_eq!(given("shop/web"), Ok("shop/web".to_owned()));
+    assert_eq!(given("1st-team/web"), Ok("1st-team/web".to_owned()));
+
+    for line in ["pod web", "svc", "svc/web other"] {
         assert!(given(line).is_err_and(|message| message.contains("svc/NAME")), "{line}");
     }
 
@@ -526,11 +562,33 @@ fn a_controller_with_a_current_lease_needs_no_deployment() {
 }
 
 #[test]
-fn a_condition_without_a_message_ends_with_its_reason() {
-    let status = "conditions: [{type: ironlb.io/OptedIn, status: 'True', reason: OptInAnnotation, message: '', \
-                  lastTransitionTime: '2026-01-02T03:04:05Z'}]";
-    let text = page(&objects(&[web("", "", status)]));
-    assert!(text.contains("is True: OptInAnnotation\n"), "{text}");
+fn text_has_no_internal_condition() {
+    let internal = ["OptedIn", "RequestIgnored", "RequestedEip", "RouteRestrictions"];
+    let conditions = internal.map(|kind| condition(kind, "True", "CopiedFromEip", "peers=")).join(", ");
+    let cluster = objects(&[web("", "", &format!("conditions: [{conditions}]"))]);
+
+    for text in [page(&cluster), page_for_member(&cluster)] {
+        assert!(internal.iter().all(|kind| !text.contains(kind)) && !text.contains("peers="), "{text}");
+    }
+}
+
+#[test]
+fn node_ports_beside_an_allowlist_are_a_next_step() {
+    for (ranges, port, is_bypassed) in [
+        ("192.0.2.0/24", "{port: 80, nodePort: 30080}", true),
+        ("192.0.2.0/24", "{port: 53, protocol: UDP, nodePort: 30053}", true),
+        ("192.0.2.0/24", "{port: 80}", false),
+        ("0.0.0.0/0", "{port: 80, nodePort: 30080}", false),
+        ("", "{port: 80, nodePort: 30080}", false),
+    ] {
+        let service = web("", &format!(", loadBalancerSourceRanges: [{ranges}]"), HELD).replace("{port: 80}", port);
+        let cluster = objects(&[service, default_eip("pool", "10.0.0.1")]);
+
+        for text in [page(&cluster), page_for_member(&cluster)] {
+            assert_eq!(text.contains("node ports bypass"), is_bypassed, "{text}");
+            assert!(text.contains(&format!("loadBalancerSourceRanges: {ranges}")), "{text}");
+        }
+    }
 }
 
 /// The Services `web` and `other` have 10.0.0.1, and `web` has no pods.

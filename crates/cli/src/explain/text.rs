@@ -1,10 +1,10 @@
 //! The text output.
 
-use ironlb_diagnose::{VipReport, counted, named};
+use ironlb_diagnose::{NOT_ANNOUNCED, VipReport, counted, named, named_up_to};
 use ironlb_ipam::{EipFinding, EipReport, LostAddress};
 use ironlb_k8s::time::api_time;
-use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
-use ironlb_model::{Condition, ConditionStatus, Endpoints, IngressAddress, IpFamily, NodeName, Part, Reason};
+use ironlb_model::well_known::condition::ANNOUNCED;
+use ironlb_model::{Condition, ConditionStatus, Endpoints, IngressAddress, IpFamily, NodeName, Part};
 
 use crate::explain::{Page, next, words};
 use crate::output::Screen;
@@ -19,22 +19,32 @@ pub(crate) fn render(page: &Page<'_>) -> Screen {
     let explanation = page.explanation;
     screen.line(Tone::Heading, &format!("Service {}", explanation.service.id));
 
-    screen.section("Served by ironlb", plain([words::served(page), format!("settings: {}", next::settings(page))]));
-    screen.section("Requests", plain(words::requests(&explanation.service)));
+    screen.section("Address", plain(addresses(page)));
+    screen.section("Announced", announced(page));
+    screen.section("Next", plain(next::steps(page)));
+    screen.section("Problems in objects", problems(page).map(|problem| (Tone::Bad, problem)));
+
     if page.is_decided() {
         show_eips(&mut screen, page);
     }
-    screen.section("Address", plain(addresses(page)));
-    if !explanation.verdict.vips.is_empty() {
-        screen.section("Announced", plain(announced(page)));
+    screen.section("Traffic", plain(traffic(page)));
+    if page.is_decided() && page.knows_speakers() {
+        let nodes = explanation.vips.iter().flat_map(|report| by_nodes(report).into_iter().chain(preference(report)));
+        screen.section("Nodes", plain(nodes));
     }
-
-    screen.section("Conditions", conditions(page));
-    screen.section("Problems in objects", problems(page).map(|problem| (Tone::Bad, problem)));
-    screen.section("Left out", page.missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
-
-    screen.section("Next", plain(next::steps(page)));
+    screen.section("Requests", plain(words::requests(&explanation.service)));
+    let settings = page.running.missing.is_none().then(|| format!("settings: {}", next::settings(page)));
+    screen.section("Served by ironlb", plain([words::served(page)].into_iter().chain(settings)));
+    screen.section("Left out", left_out(page));
     screen
+}
+
+/// One line for all missing permissions, which are normal for a member of a team, and one for each other error.
+pub(super) fn left_out(page: &Page<'_>) -> Vec<(Tone, String)> {
+    const FORBIDDEN: &str = "some details, because you lack the permissions that -o json lists";
+    let forbidden = page.missing.iter().any(|missing| missing.is_forbidden).then(|| FORBIDDEN.to_owned());
+    let failed = page.missing.iter().filter(|missing| !missing.is_forbidden).map(ToString::to_string);
+    forbidden.into_iter().chain(failed).map(|line| (Tone::Warning, line)).collect()
 }
 
 pub(super) fn plain(lines: impl IntoIterator<Item = String>) -> impl Iterator<Item = (Tone, String)> {
@@ -45,9 +55,10 @@ pub(super) fn problems<'p>(page: &Page<'p>) -> impl Iterator<Item = String> + us
     page.explanation.issues.iter().map(|issue| format!("{} {}: {}", issue.object, issue.field, issue.message))
 }
 
-/// The search for an address of each family, with every Eip.
+/// The search through every Eip, for each family in which the Service lacks an address.
 fn show_eips(screen: &mut Screen, page: &Page<'_>) {
-    for search in &page.explanation.families {
+    let has = |family| page.explanation.service.addresses().any(|address| IpFamily::of(address) == family);
+    for search in page.explanation.families.iter().filter(|search| !has(search.family)) {
         let mut table = Table::new(&["EIP", "MATCH", "IN USE", "RESULT"]);
         let mut reports: Vec<&EipReport> = search.eips.iter().collect();
         if reports.len() > MAX_LISTED {
@@ -116,24 +127,38 @@ fn vip(report: &VipReport) -> String {
     text
 }
 
-fn announced(page: &Page<'_>) -> Vec<String> {
-    let endpoints = format!("endpoints: {}", endpoints(page));
-    if !page.knows_speakers() {
-        return vec!["unknown: cannot read the speakers' reports".to_owned(), endpoints];
-    }
+/// Whether and where the addresses are announced.
+fn announced(page: &Page<'_>) -> Vec<(Tone, String)> {
+    let Some(Condition { status, reason, message, .. }) = page.condition(ANNOUNCED) else {
+        let text = match page.explanation.verdict.ours {
+            Err(why) if !page.is_served_by_conditions() => format!("not by ironlb: {}", words::not_ours(why, page)),
+            _ if page.explanation.service.ingress.is_empty() => "no".to_owned(),
+            _ => "not by ironlb".to_owned(),
+        };
+        return vec![(Tone::Plain, text)];
+    };
+    // The next step has the whole message.
+    let text = if message.starts_with(NOT_ANNOUNCED) { "no" } else { message };
+    let mut lines = vec![(Tone::good_if(*status == ConditionStatus::True), format!("{text} ({reason})"))];
 
-    let mut lines = Vec::new();
-    let has_address = page.explanation.vips.iter().any(|report| !report.vip.is_new);
-    if page.is_decided() && has_address {
-        let announced = page.explanation.conditions.iter().find(|condition| condition.kind == ANNOUNCED);
-        lines.extend(announced.map(|condition| format!("{}: {}", condition.reason, condition.message)));
+    // The condition names no nodes for BGP.
+    for report in page.explanation.vips.iter().filter(|report| !report.advertising.is_empty()) {
+        let nodes = named(report.advertising.iter().map(|(node, _)| node));
+        lines.push((Tone::Plain, format!("{} is advertised by {nodes}", report.vip.address)));
     }
-    for report in &page.explanation.vips {
-        lines.extend(by_nodes(report));
-        lines.extend(preference(report));
-    }
-    lines.push(endpoints);
     lines
+}
+
+/// What decides whether a client reaches a pod.
+fn traffic(page: &Page<'_>) -> [String; 4] {
+    let service = &page.explanation.service;
+    let clients = service.source_ranges.as_ref().map(|ranges| named_up_to(MAX_LISTED, ranges.iter()));
+    [
+        format!("ports: {}", named_up_to(MAX_LISTED, service.ports.iter())),
+        format!("externalTrafficPolicy: {}", words::traffic_policy(service.traffic_policy)),
+        format!("loadBalancerSourceRanges: {}", clients.as_deref().unwrap_or("not set, so every client is allowed")),
+        format!("endpoints: {}", endpoints(page)),
+    ]
 }
 
 /// The node that answers for a vip and why it does, the nodes that advertise the vip, with their BgpPeers, and the
@@ -212,34 +237,4 @@ pub(super) fn endpoints(page: &Page<'_>) -> String {
     nodes.dedup();
     let places = if nodes.is_empty() { String::new() } else { format!(", on {}", nodes.join(", ")) };
     format!("{ready} of {total} ready{places}")
-}
-
-/// The conditions of the Service, and those that the controller will change.
-fn conditions(page: &Page<'_>) -> Vec<(Tone, String)> {
-    let shown = &page.explanation.service.conditions;
-    let line = |shown: &Condition| (Tone::good_if(shown.status == ConditionStatus::True), condition(shown));
-    let mut lines: Vec<(Tone, String)> = shown.iter().map(line).collect();
-    if !page.is_decided() || !page.knows_speakers() {
-        return lines;
-    }
-
-    for due in &page.explanation.conditions {
-        let current = shown.iter().find(|shown| shown.kind == due.kind);
-        let is_written = current.is_some_and(|current| current.status == due.status && current.reason == due.reason);
-        if is_written || ![ADDRESS_ASSIGNED, ANNOUNCED].contains(&due.kind.as_str()) {
-            continue;
-        }
-        let text = match Reason::named(&due.reason) {
-            Reason::StatusNotWritten => format!("{}: {}", due.reason, due.message),
-            _ => format!("to be written: {} is {}: {}", due.kind, due.status.as_str(), due.reason),
-        };
-        lines.push((Tone::Plain, text));
-    }
-    lines
-}
-
-fn condition(condition: &Condition) -> String {
-    let Condition { kind, status, reason, message } = condition;
-    let separator = if message.is_empty() { "" } else { ": " };
-    format!("{kind} is {}: {reason}{separator}{message}", status.as_str())
 }

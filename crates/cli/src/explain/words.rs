@@ -3,7 +3,7 @@
 use ironlb_api::names::annotation;
 use ironlb_diagnose::VipReport;
 use ironlb_ipam::{AddressSearch, EipFinding, EipReport, NotOffered, NotOurs, Offer, RefusalCause, Sought};
-use ironlb_model::{FamilyPolicy, IpFamily, NodeName, OptIn, SelectionRule, Service, ServiceSelection, Settings};
+use ironlb_model::{FamilyPolicy, IpFamily, NodeName, OptIn, SelectionRule, Service, ServiceSelection, TrafficPolicy};
 
 use crate::explain::Page;
 
@@ -11,8 +11,14 @@ use crate::explain::Page;
 pub(crate) fn served(page: &Page<'_>) -> String {
     let service = &page.explanation.service;
     let settings = &page.running.settings;
+    if page.is_served_by_conditions() {
+        return "yes: it has ironlb's conditions".to_owned();
+    }
+    if page.running.missing.is_some() && page.explanation.rule == SelectionRule::Selection {
+        return "unknown: that depends on the controller's settings".to_owned();
+    }
     if let Err(why) = page.explanation.verdict.ours {
-        return format!("no: {}", not_ours(why, service, settings));
+        return format!("no: {}", not_ours(why, page));
     }
     if service.opt_in == OptIn::Mistaken && service.load_balancer_class.is_none() {
         return format!("yes: it has an address from ironlb, although annotation {} is misspelled", annotation::OPT_IN);
@@ -40,8 +46,9 @@ fn ours(rule: SelectionRule, service: &Service) -> String {
     }
 }
 
-fn not_ours(why: NotOurs, service: &Service, settings: &Settings) -> String {
-    let class = service.load_balancer_class.as_deref().unwrap_or_default();
+pub(super) fn not_ours(why: NotOurs, page: &Page<'_>) -> String {
+    let settings = &page.running.settings;
+    let class = page.explanation.service.load_balancer_class.as_deref().unwrap_or_default();
     match why {
         NotOurs::Deleting => "it is being deleted".to_owned(),
         NotOurs::NotLoadBalancer => "its spec.type is not LoadBalancer".to_owned(),
@@ -107,6 +114,14 @@ fn describe_requested_addresses(service: &Service) -> String {
         format!("any address ({source} is empty)")
     } else {
         format!("any address (neither annotation {} nor spec.loadBalancerIP)", annotation::ADDRESSES)
+    }
+}
+
+/// The value of `spec.externalTrafficPolicy`.
+pub(crate) fn traffic_policy(policy: TrafficPolicy) -> &'static str {
+    match policy {
+        TrafficPolicy::Cluster => "Cluster",
+        TrafficPolicy::Local => "Local",
     }
 }
 

@@ -129,7 +129,7 @@ fn with_problems() -> Snapshot {
 #[test]
 fn text_output() {
     let leader = led_by("ironlb-controller-abc", Some(2));
-    insta::assert_snapshot!(render(&with_problems(), &running(2), Some(&leader), &[]).to_string());
+    insta::assert_snapshot!(render(&with_problems(), &running(2), Some(&leader), &[], ServiceLists::Shown).to_string());
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn long_lists_are_cut_and_counted() {
     for n in 0..MAX_LISTED + 7 {
         with_service(&mut cluster, &format!("s{n:02}"), "10.9.9.9", false);
     }
-    let text = render(&cluster, &running(1), None, &[]).to_string();
+    let text = render(&cluster, &running(1), None, &[], ServiceLists::Shown).to_string();
     assert!(text.contains("0 of 27 have all their addresses") && text.contains("  and 7 more; "), "{text}");
     assert!(text.contains("1 of 2 replicas ready; there is no leader, so no addresses are allocated"), "{text}");
 }
@@ -167,13 +167,13 @@ fn parts_that_may_not_be_read_are_left_out() {
     let missing =
         |part| Missing { part, error: "refused (403): no".to_owned(), is_forbidden: true, is_not_found: false };
     let all = [Part::Services, Part::Eips, Part::Speakers, Part::Leader].map(missing);
-    let text = render(&Snapshot::default(), &running(2), None, &all).to_string();
+    let text = render(&Snapshot::default(), &running(2), None, &all, ServiceLists::Shown).to_string();
     assert!(text.contains("the leader is unknown"), "{text}");
     assert!(["Speakers\n", "Eips\n", "Services that"].iter().all(|heading| !text.contains(heading)), "{text}");
     assert!(text.contains("you do not have permission to list services in all namespaces"), "{text}");
     let absent = Running { controller: None, ..running(0) };
     assert!(
-        render(&Snapshot::default(), &absent, None, &[])
+        render(&Snapshot::default(), &absent, None, &[], ServiceLists::Shown)
             .to_string()
             .contains("there is no Deployment ironlb-controller")
     );

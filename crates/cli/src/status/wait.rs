@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use ironlb_diagnose::{ObjectFinding, is_up_to_tenant};
+use ironlb_diagnose::{ObjectFinding, is_up_to_tenant, named};
 use ironlb_model::Severity;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::ServiceLists;
 use crate::cluster::Unreachable;
 use crate::doctor::{Findings, check_objects};
 use crate::facts::ClusterFacts;
@@ -35,12 +36,17 @@ impl Gate {
         Self { awaited: Findings::new(awaited), of_tenants }
     }
 
-    pub(super) fn show(&self, screen: &mut Screen) {
-        let listed = self.of_tenants.iter().take(MAX_LISTED);
-        let lines = listed.map(|one| (Tone::Warning, format!("{}: {}", one.subject, one.name))).collect();
+    /// The overview, with the findings instead of its lists of Services.
+    pub(crate) fn screen(&self, facts: &ClusterFacts) -> Screen {
+        let mut screen = super::screen(facts, ServiceLists::Omitted);
+        let by_service: Vec<_> = self.of_tenants.chunk_by(|one, other| one.subject == other.subject).collect();
+        let line = |all: &&[ObjectFinding]| {
+            (Tone::Warning, format!("{}: {}", all[0].subject, named(all.iter().map(|one| &one.name))))
+        };
+        let lines = with_rest(by_service.iter().take(MAX_LISTED).map(line).collect(), by_service.len());
+        screen.section("Not waited for, because only their owners can fix them (see ironlb explain)", lines);
+        self.awaited.show(&mut screen, Severity::Unknown);
         screen
-            .section("Not waited for, because only their owners can fix them", with_rest(lines, self.of_tenants.len()));
-        self.awaited.show(screen, Severity::Unknown);
     }
 
     pub(super) fn json(&self) -> Value {

@@ -48,7 +48,8 @@ const FLAGS_OF_OTHERS: [&str; 9] =
     ["accept-routes", "cascade", "disable", "lb-class", "no-deploy", "node-ip", "preserve-env", "set", "sync-policy"];
 
 /// Fields of Kubernetes' own objects that pages name.
-const KUBERNETES_FIELDS: [&str; 21] = [
+const KUBERNETES_FIELDS: [&str; 22] = [
+    "spec.allocateLoadBalancerNodePorts",
     "spec.clusterIPs",
     "spec.externalIPs",
     "spec.externalTrafficPolicy",

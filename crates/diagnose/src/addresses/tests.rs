@@ -93,3 +93,19 @@ fn tenant_gets_its_rows_from_the_conditions() {
         ]
     );
 }
+
+#[test]
+fn address_outside_the_range_of_its_eip_is_marked_also_for_a_tenant() {
+    let held = [("n/inside", "10.0.0.1"), ("n/outside", "10.0.0.9")];
+    let services = held.map(|(id, address)| with_reason(service(id).holds(&[address]), "Assigned", 1));
+    let mut site = snapshot(&[eip("lan", "10.0.0.1-10.0.0.2")], &services);
+    let outside = |site: &Snapshot, missing: &[Missing]| -> Vec<IpAddr> {
+        addresses(site, missing).iter().filter(|row| row.is_outside_eip).map(|row| row.address).collect()
+    };
+    assert_eq!(outside(&site, &[]), ips(&["10.0.0.9"]));
+
+    let [inside, kept] = services;
+    site = snapshot(&[], &[inside, with_reason(kept, "AddressNotInEip", 1)]);
+    let refused = Missing { part: Part::Eips, error: String::new(), is_forbidden: true, is_not_found: false };
+    assert_eq!(outside(&site, &[refused]), ips(&["10.0.0.9"]));
+}

@@ -9,6 +9,7 @@ use ironlb_model::{Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Sna
 use crate::connections::other_default_interface;
 use crate::eip::ready::{check_interface, check_nodes, check_peers, check_sessions};
 use crate::eip::{EipProjection, project_eips};
+use crate::failover::why_no_failover;
 use crate::finding::{Findings, Installation};
 use crate::service::visible_overlay;
 use crate::text::named;
@@ -66,6 +67,9 @@ fn check_network(
     }
     if let Err((reason, message)) = check_interface(snapshot, eip) {
         found.add(reason, object(eip), message);
+    }
+    if let Some(message) = eip.span.ranges().iter().find_map(|range| why_no_failover(snapshot, eip, range.first())) {
+        found.add(Reason::NoFailover, object(eip), message);
     }
 }
 

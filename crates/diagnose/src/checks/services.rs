@@ -82,10 +82,9 @@ fn add_conditions(state: &ServiceState, ironlb: &Installation, found: &mut Findi
     let object = ObjectRef::Service(state.service.id.clone());
     // After a refused write, the Service can still show an old `NoFreeAddress`.
     let awaits_write = state.assigned.reason == Reason::StatusNotWritten
-        || (state.assigned.reason == Reason::NoFreeAddress && !state.unwritten.is_empty());
+        || (state.assigned.reason == Reason::NoFreeAddress && state.has_unwritten);
     if awaits_write && let Some(refusal) = ironlb.refusals.get(&object) {
-        let message = format!("{refusal}; meanwhile no other Service gets {}", named(state.unwritten.iter()));
-        found.add(Reason::StatusNotWritten, &object, if state.unwritten.is_empty() { refusal } else { &message });
+        found.add(Reason::StatusNotWritten, &object, refusal);
     } else if state.assigned.reason == Reason::SourceRangesIncomplete && state.assigned.status != ConditionStatus::True
     {
         // The reason is only a warning for a Service that has its addresses.

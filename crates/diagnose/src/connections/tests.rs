@@ -31,7 +31,7 @@ fn address_on_which_the_nodes_refuse_clients_is_no_target() {
     restricted.ingress.push(ironlb_model::IngressAddress::Ip(ip("fd00::9")));
     restricted.source_ranges = Some(["2001:db8::/32".parse().unwrap()].into());
 
-    let (targets, _) = connection_targets(&site, &ironlb, Some(&id));
+    let (targets, _) = connection_targets(&site, &ironlb, Some(&id), &[]);
 
     assert_eq!(targets.len(), 0);
 }
@@ -39,18 +39,18 @@ fn address_on_which_the_nodes_refuse_clients_is_no_target() {
 #[test]
 fn each_tcp_port_is_a_target_and_the_first_targets_cover_all_eips_and_addresses() {
     let (site, ironlb) = site();
-    let (targets, untested) = connection_targets(&site, &ironlb, None);
+    let (targets, untested) = connection_targets(&site, &ironlb, None, &[]);
     let addresses: Vec<String> = targets.iter().map(|target| target.address.to_string()).collect();
     assert_eq!(addresses.join(" "), "10.0.0.1:80 10.0.1.1:80 10.0.0.2:80 10.0.1.1:443 10.0.0.1:443 10.0.0.2:443");
     assert_eq!(targets[0].node_port, Some(30080));
-    assert_eq!(untested, Untested { unannounced: 2, without_tcp: 1 });
+    assert_eq!(untested, Untested { unannounced: 2, without_tcp: 1, ..Untested::default() });
 }
 
 #[test]
 fn the_address_of_an_expired_speaker_is_no_target() {
     let (mut site, ironlb) = site();
     Arc::make_mut(site.speakers.values_mut().next().unwrap()).ready = false;
-    assert_eq!(connection_targets(&site, &ironlb, None).0, []);
+    assert_eq!(connection_targets(&site, &ironlb, None, &[]).0, []);
 }
 
 const SILENT: Outcome = Outcome::NoAnswer(String::new());
@@ -90,7 +90,7 @@ fn bgp_site() -> Snapshot {
 
 fn attempt(address: &str, outcome: Outcome) -> Attempt {
     let (site, ironlb) = site();
-    let (targets, _) = connection_targets(&site, &ironlb, None);
+    let (targets, _) = connection_targets(&site, &ironlb, None, &[]);
     let target = targets.into_iter().find(|one| one.address.to_string() == address).unwrap();
     Attempt { target, outcome, handshake: Duration::ZERO, others: Vec::new() }
 }
@@ -241,9 +241,28 @@ fn refused_port_is_a_warning_only_beside_a_working_port_of_its_service() {
 }
 
 #[test]
+fn service_is_not_tested_only_if_its_source_ranges_certainly_exclude_this_machine() {
+    for (own, range, is_excluded) in [
+        (ON_LINK, "10.0.0.128/25", true),
+        (ON_LINK, "10.0.0.0/25", false),
+        (BESIDE_NODE, "10.0.0.128/25", false),
+        (FAR, "10.0.0.128/25", false),
+    ] {
+        let (mut site, ironlb) = site();
+        let id = service("n/a").id;
+        Arc::make_mut(site.services.get_mut(&id).unwrap()).source_ranges = Some([range.parse().unwrap()].into());
+
+        let (targets, untested) = connection_targets(&site, &ironlb, None, &[own.parse().unwrap()]);
+
+        assert_eq!(untested.excluding.contains(&id), is_excluded, "{own} {range}");
+        assert_eq!(targets.iter().all(|target| target.service != id), is_excluded, "{own} {range}");
+    }
+}
+
+#[test]
 fn silence_is_no_error_if_source_ranges_may_exclude_this_machine() {
     for (own, range, unrestricted, wanted) in [
-        (ON_LINK, "10.0.0.128/25", vec![IpFamily::V6], ConnectionNotVerified),
+        (FAR, "10.0.0.128/25", vec![IpFamily::V6], ConnectionNotVerified),
         (ON_LINK, "10.0.0.0/25", vec![IpFamily::V6], AddressUnreachable),
         (BESIDE_NODE, "192.0.2.0/24", vec![IpFamily::V6], ConnectionNotVerified),
         (FAR, "0.0.0.0/0", IpFamily::ALL.to_vec(), AddressUnreachable),

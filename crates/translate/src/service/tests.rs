@@ -71,6 +71,7 @@ fn the_service_of_the_quick_start_is_read() {
             source_ranges: None,
             unrestricted_families: Box::default(),
             has_ranges_only_in_annotation: false,
+            has_node_ports: false,
             proxied: Some(Box::default()),
             ports: [Port { transport: Transport::Tcp, number: 80 }, Port { transport: Transport::Udp, number: 53 }]
                 .into(),

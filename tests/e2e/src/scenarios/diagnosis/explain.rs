@@ -69,20 +69,14 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let error = missing.err().context("a missing Service was explained")?.to_string();
     contains(&error, &[&format!("there is no Service {namespace}/missing"), &format!("{namespace}/held")])?;
 
-    // A user with permissions in one namespace gets that Service, and a list of the missing permissions.
+    // A user with permissions in one namespace gets that Service, with the next step from its conditions.
     let viewer = plugin.viewer(ns).await?;
-    let part = plugin.explain(&[&format!("{namespace}/held"), "--kubeconfig", &viewer]).await?;
-    contains(
-        &part,
-        &[
-            "yes: annotation lb.kubesphere.io/v1alpha1 is openelb",
-            &format!("{vip}, as its status shows"),
-            "you do not have permission to list services in all namespaces",
-            "you do not have permission to list eips.network.kubesphere.io",
-            "you do not have permission to list speakers.ironlb.io",
-        ],
-    )?;
+    let part = plugin.call(&["explain", &format!("{namespace}/held"), "--kubeconfig", &viewer]).await?;
+    contains(&part, &[&format!("{vip}, as its status shows"), "Next\n  NoEndpoints: no node announces the address"])?;
+    ensure!(part.matches("permission").count() == 1, "{part}");
     ensure!(!part.contains("NoFreeAddress") && !part.contains("NoMatchingEip"), "a decision without the Eips:\n{part}");
+    let refused = plugin.call(&["explain", &format!("{namespace}/waits"), "--kubeconfig", &viewer]).await?;
+    contains(&refused, &["Next\n  NoFreeAddress: "])?;
     status(ns, &plugin, &viewer).await?;
     view_shows_it(ns).await
 }
