@@ -79,6 +79,7 @@ pub fn nodes() -> SitePlan {
             // Runs alone, because kubectl in other scenarios would find "eip" in the copies of the CRDs.
             api_server::crd_rules::SCENARIO,
             install::examples_apply::SCENARIO,
+            allocation::teams::SCENARIO,
             api_server::survives_bad_objects::SCENARIO,
             lab_faults::SCENARIO,
             layer2::rebalance::SCENARIO,

@@ -13,4 +13,5 @@ pub mod release;
 pub mod selection;
 pub mod shared_addresses;
 pub mod shared_local;
+pub mod teams;
 pub mod two_families;

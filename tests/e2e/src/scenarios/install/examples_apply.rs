@@ -1,4 +1,4 @@
-//! Applies every file below `examples/`.
+//! Applies every file below `examples/`, except the example for teams, which has its own namespaces and scenario.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -11,12 +11,13 @@ use crate::cluster::{CLIENT, PATIENCE};
 use crate::namespace::{TestNamespace, addresses};
 use crate::release::checkout;
 use crate::runner::Scenario;
+use crate::scenarios::allocation::teams;
 use crate::{manifests, owner, web};
 
 /// All files at once.
 pub const SCENARIO: Scenario = Scenario {
     name: "examples-apply",
-    shows: "every file under examples/, including OpenELB's manifests, applies without an unknown field, each Service gets the expected address, and Layer 2 addresses answer",
+    shows: "each example for one namespace, including OpenELB's manifests, applies without an unknown field, each Service gets the expected address, and Layer 2 addresses answer",
     // The default Eip of the example `automatic` begins here.
     first_address: 111,
     run: |ns| Box::pin(run(ns)),
@@ -57,7 +58,7 @@ const SERVICES: [(&str, [u8; 4], Serves); 13] = [
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let mut services = BTreeSet::new();
-    for file in manifests::examples()? {
+    for file in manifests::examples()?.into_iter().filter(|file| !file.starts_with(checkout(teams::EXAMPLE))) {
         let output = ns.apply_example(&file).await?;
         ensure!(output.lines().all(|line| line.ends_with(" created")), "{}: {output}", file.display());
         // "service/web created"
