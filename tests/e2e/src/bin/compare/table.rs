@@ -24,7 +24,7 @@ const ROWS: [Row; 7] = [
     Row {
         title: "Outage when the announcing node loses its link",
         figure: |run| run.outage_seconds,
-        decimals: 1,
+        decimals: 2,
         unit: " s",
     },
     Row {
