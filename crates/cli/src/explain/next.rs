@@ -127,7 +127,7 @@ fn open_node_ports(service: &Service) -> Option<&'static str> {
     (restricts_clients && service.has_node_ports).then_some(
         "its node ports bypass loadBalancerSourceRanges, so they admit every client that reaches a node; if no client \
          needs them, set spec.allocateLoadBalancerNodePorts: false and remove the nodePort of each port \
-         (docs/services.md#networkpolicy-and-loadbalancersourceranges)",
+         (docs/services.md#node-ports-bypass-the-allowlist)",
     )
 }
 
