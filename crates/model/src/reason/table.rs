@@ -68,10 +68,10 @@ reasons! {
             "Ask for these permissions, or run the command in the controller pod with `kubectl exec`.",
             "command-line.md";
         RequestFailed: Unknown, "Requests to the API server failed, so some checks did not run.",
-            "Check that the API server is healthy. If `kubectl` works but the command fails in a pod, pods cannot \
-             reach the API server: check the network plugin, the node firewalls, and NetworkPolicies. If the error \
-             there is 401, the API server refuses the pod's token: restart ironlb's pods with `kubectl rollout restart \
-             deployment,daemonset` in their namespace.",
+            "If the error is 401, the API server refuses the token: outside a pod, log in again. For other errors, \
+             check that the API server is healthy. If `kubectl` works but the command fails in a pod, check the \
+             network plugin, the node firewalls, and NetworkPolicies. Only if the error in one of ironlb's pods is \
+             401, run `kubectl rollout restart deployment,daemonset` in their namespace.",
             "troubleshooting.md#pods-cannot-reach-the-api-server";
         CrdMissing: Error, "Some ironlb CRDs are not installed. Deleting a CRD also deletes its objects.",
             "Run `helm upgrade` with your values, or apply `ironlb.yaml` again. Then recreate your Eips and BGP \
@@ -82,8 +82,10 @@ reasons! {
              rollout restart daemonset/ironlb-speaker` in that namespace, because Kubernetes can take minutes to retry.";
         ControllerNotReady: Error, "Controllers are missing. Without a leader, no Service gets an address and \
              conditions are out of date.",
-            "Check the `ironlb-controller` pods and their logs. Verify that their nodes can reach the \
-             API server. If the logs show the error 401, restart all of ironlb's pods.",
+            "Check the `ironlb-controller` pods and their logs. Verify that their nodes can reach the API server. If \
+             all speakers are silent too, check that the API server accepts writes, which it refuses while etcd is \
+             full. If the logs show the error 401, run `kubectl rollout restart deployment,daemonset` in ironlb's \
+             namespace.",
             "troubleshooting.md#the-pods-do-not-start";
         PodNotReady: Error, "ironlb pods are missing, not ready, or not upgraded yet.",
             "Read the Events of the pod and of its DaemonSet or Deployment with `kubectl describe`, and check the \
@@ -110,8 +112,8 @@ reasons! {
             "If the message names an admission policy or a webhook, start the webhook or let it allow the write. \
              Otherwise wait half a minute, and then check the logs of the leading controller.";
         WritesReverted: Error, "Another controller keeps reverting what ironlb writes, so ironlb is backing off.",
-            "Stop that controller, or configure it to ignore the status and ironlb's label and annotation. Restart \
-             ironlb's controller to reset the backoff.",
+            "Configure that controller to ignore the status and ironlb's label and annotation, or stop it if nothing \
+             else needs it. Restart ironlb's controller to reset the backoff.",
             "troubleshooting.md#another-controller-reverts-writes";
         Unrecognized: Error, "A newer version of ironlb reports a reason that this version does not recognize.",
             "Follow the instructions in the message, or use the `ironlb` binary of that version.";
@@ -135,8 +137,9 @@ reasons! {
         SpeakerNotReady: Error, "The node's speaker is not reporting. It is starting, has exited, or cannot reach the \
              API server.",
             "Check the node's `ironlb-speaker` pod and its logs. Verify that the node is running and can reach the API \
-             server, for which the speaker needs the node's default route. If the node should not run a speaker, run \
-             `kubectl delete speaker NODE`.",
+             server, for which the speaker needs the node's default route. If no speaker reports, check that the API \
+             server accepts writes, which it refuses while etcd is full. If you have removed the speaker from the \
+             node, run `kubectl delete speaker NODE`.",
             "troubleshooting.md#speakers";
         ApiServerUnreachable: Error, "A speaker cannot reach the API server, so it serves its addresses from cached \
              objects.",
@@ -148,8 +151,8 @@ reasons! {
             "Start a time service on the node, such as chrony or systemd-timesyncd.";
         DuplicateNodeAddress: Error, "Several nodes have the same InternalIP, so they cannot reach each other and have \
              the same BGP router ID.",
-            "Give each kubelet the address of its own node with `--node-ip`. Virtual machines behind NAT often share \
-             the address of their first interface.",
+            "Give each kubelet the address of its own node with `--node-ip`, one node at a time. Virtual machines \
+             behind NAT often share the address of their first interface.",
             "troubleshooting.md#nodes-share-one-internalip";
         NodeNotSelected: Error, "The `nodeSelector` of the Eip, or the exclude label with \
              `speaker.excludeLabel: strict`, excludes the node.",
@@ -164,8 +167,9 @@ reasons! {
             "maintain-a-node.md";
         OtherNodePreferred: Info, "This node does not announce the address, because another node does.", "";
         InterfaceNotFound: Error, "The node has no interface on which it can answer for the address.",
-            "Set `spec.interface` of the Eip to an interface that `kubectl get speakers -o yaml` lists. Or remove the \
-             field, so that ironlb chooses the interface by subnet.",
+            "If the nodes are on the subnet of the addresses, remove `spec.interface` from the Eip, so that each node \
+             chooses its interface by subnet. Otherwise, set the field to the interface on the network of these \
+             addresses. It applies to all nodes, so check their interfaces with `kubectl get speakers -o yaml`.",
             "eip.md#the-network-interface";
         InterfaceDown: Error, "The interface for the address, or the one with the InternalIP, is down or had no \
              carrier in the last 30 seconds.",
@@ -173,8 +177,10 @@ reasons! {
         NodeNotOnSubnet: Error, "Only other nodes are on the subnet of the address.",
             "Start a node on that subnet, or connect this node to it.";
         KubeProxyDown: Error, "kube-proxy is not responding on the node, so its rules for Services may be out of date.",
-            "Restart the kube-proxy pod, or on k3s the node's k3s service. To move the addresses away first, run \
-             `kubectl annotate node NODE ironlb.io/drain=true`.";
+            "Compare the node's sysctl `net.netfilter.nf_conntrack_count` with `nf_conntrack_max`, because a full \
+             conntrack table also fails this health check. If it is full, raise the limit. Otherwise, restart the \
+             kube-proxy pod, or on k3s the node's k3s service. To move the addresses away first, run `kubectl annotate \
+             node NODE ironlb.io/drain=true`.";
         KubeProxyRulesMissing: Error, "The node has lost kube-proxy's nftables rules, so it passes no new connection to \
              a pod. The usual cause is a firewall reload with `flush ruleset`.",
             "Restart the kube-proxy pod, or on k3s the node's k3s service. Until then, ironlb prefers the nodes that \
@@ -186,8 +192,8 @@ reasons! {
             "layer2.md#kube-proxy-in-ipvs-mode";
         NodeAddressWithIpvs: Error, "kube-proxy in IPVS mode binds the address of one node on all nodes, so they lose \
              their connection to it.",
-            "Run kube-proxy in nftables or iptables mode. Or remove the address from the Eip, and give the Service \
-             another one.",
+            "Request another address for the Service, and then remove this one from the Eip. Or switch kube-proxy to \
+             nftables or iptables mode. Drain each node for that, because the switch breaks its open connections.",
             "eip.md#use-an-address-of-a-node";
         AddressOnInterface: Warning, "An interface of the node has an address that a Service has or requests. The \
              node's kernel answers ARP or NDP for it, so clients may reach the wrong node.",
@@ -195,14 +201,17 @@ reasons! {
             "eip.md#use-an-address-of-a-node";
         IpForwardingDisabled: Warning, "IP forwarding is off on the node, so it answers ping for its addresses, \
              but passes no connection to a pod.",
-            "Set each sysctl in the message to 1; `net.ipv4.ip_forward=1` sets it for all IPv4 interfaces. Then find \
-             what turned it off, such as a file in `/etc/sysctl.d`. Until then, ironlb prefers other nodes, unless \
-             forwarding is off on only some of the interfaces that get the traffic of clients.";
+            "For IPv6, first set `net.ipv6.conf.INTERFACE.accept_ra` to 2 if it is 1, or the node loses the default \
+             route from router advertisements. Set each sysctl in the message to 1; `net.ipv4.ip_forward=1` sets it \
+             for all IPv4 interfaces. Then find what turned it off, such as a file in `/etc/sysctl.d`. Until then, \
+             ironlb prefers other nodes, unless forwarding is off on only some of the interfaces that get the traffic \
+             of clients.";
         DefaultRouteMissing: Warning, "The node announces addresses, but lacks the default route that other nodes \
              have, so it cannot reply to clients behind a router.",
-            "Restore the node's default route. If an IPv6 route comes from router advertisements, set \
-             `net.ipv6.conf.INTERFACE.accept_ra=2`, because a node that forwards packets ignores them otherwise. To \
-             move the addresses away first, run `kubectl annotate node NODE ironlb.io/drain=true`.";
+            "Restore the node's default route. If it is there, look in `ip rule` for a rule of a VPN that overrides \
+             it. If an IPv6 route comes from router advertisements, set `net.ipv6.conf.INTERFACE.accept_ra=2`, because \
+             a node that forwards packets ignores them otherwise. To move the addresses away first, run `kubectl \
+             annotate node NODE ironlb.io/drain=true`.";
         AsymmetricRouting: Warning, "The node drops packets from clients in some networks, or sends the replies on \
              another interface.",
             "If you have such clients, follow the instructions in the message. For clients behind a router, also set \
@@ -235,16 +244,18 @@ reasons! {
         PingsUnanswered: Info, "Another node does not answer pings, so pod failover does not cover it. To cover it, allow \
              ICMP echo between the InternalIPs of the nodes.", "";
         MissingHellos: Error, "Hellos (heartbeats) from other speakers are not arriving, so failover is slow.",
-            "Allow unicast and broadcast traffic to UDP port 1021 between the nodes, and turn off port isolation between \
-             them.", "high-availability.md";
+            "Allow unicast and broadcast traffic to UDP port 1021 between the nodes, and turn off port isolation \
+             between them. Also check that no two nodes have the same MAC address.",
+            "high-availability.md";
         SpeakerNotHeard: Warning, "A speaker does not receive hellos from all speakers on its LAN.",
             "Check that the speakers on these nodes run. If they do, and the nodes are on one LAN, check their links, \
-             and allow unicast and broadcast traffic to UDP port 1021.";
+             and allow unicast and broadcast traffic to UDP port 1021. Also check that no two nodes have the same MAC \
+             address.";
         UnstableHellos: Error, "Speakers keep losing contact with each other, probably because a link drops frames.",
             "Find the node that reports its own link, or that all reports have in common. Check its cable, interface \
              and switch port, and whether a flood fills the link. If it keeps its addresses, annotate it with \
-             `ironlb.io/drain=true`. If there is no such node, check the switch. Both of two nodes can report their \
-             own link if the gateway limits ARP.";
+             `ironlb.io/drain=true`. If there is no such node, check the switch, and that no two nodes have the same \
+             MAC address. Both of two nodes can report their own link if the gateway limits ARP.";
         MissingHelloKey: Error, "The speaker has no key for its hellos, so Layer 2 failover is slow.",
             "Check the logs of the controller, which creates the Secret `ironlb-hello-key`. Delete this Secret if it \
              is invalid.",
@@ -258,20 +269,23 @@ reasons! {
             "bgp.md";
         NoBgpPeer: Error, "No node has a BgpPeer for these routes.",
             "For addresses on the LAN of the nodes, set `spec.protocol: layer2` in the Eip, because the default is \
-             `bgp`. For BGP, create a BgpPeer, and check its `spec.nodeSelector` and the peers in the Eip's \
-             `spec.bgp`.",
+             `bgp`. That withdraws any routes that the Eip has, unless you also set `spec.bgp.enabled: true`. For BGP, \
+             create a BgpPeer, and check its `spec.nodeSelector` and the peers in the Eip's `spec.bgp`.",
             "bgp.md";
         DuplicateNeighbor: Error, "Two BgpPeers have the same neighbor on one node.",
-            "Delete one of them, or change their `spec.nodeSelector` to select different nodes.";
+            "Change `spec.nodeSelector` of the BgpPeer that has no session on the node, so that it no longer selects \
+             the node. Delete a BgpPeer only if it has no session at all, because routers remove its routes at once.";
         DuplicateRouterId: Error, "Several nodes have the same router ID, so routers may refuse their sessions or use \
              only one of their routes.",
-            "Remove `spec.routerId` from the BgpConf, and give each node its own InternalIP.";
+            "Give each node its own InternalIP, and remove `spec.routerId` from the BgpConf. That restarts all \
+             sessions, and routers keep the routes meanwhile only with graceful restart.";
         NoDefaultGateway: Error, "The BgpPeer has `spec.conf.neighborDiscovery`, but the node has no such default \
              gateway.",
-            "Add a default route on the node, or set `spec.conf.neighborAddress` instead.",
+            "Add a default route on the node, or give the node a BgpPeer with `spec.conf.neighborAddress`.",
             "racks.md#one-bgppeer-for-all-racks";
         NoSourceAddress: Error, "The node has no address for the session on the BgpPeer's `spec.sourceInterface`.",
-            "Correct the name, or give the interface an address of the router's family.",
+            "Give the interface an address of the router's family. Change the name only if no node has a session, \
+             because the field applies to all nodes of the BgpPeer.",
             "racks.md#one-bgppeer-for-all-racks";
         BgpPasswordMissing: Error, "The speaker cannot read a valid password for the session, so it does not connect.",
             "Create the Secret named in `spec.passwordSecretRef` in ironlb's namespace, and list it in the chart value \
@@ -285,39 +299,49 @@ reasons! {
             "`ironlb bgp` shows how often. If it keeps happening, check the link, the router's logs and load, and the \
              BGP and BFD timers. Also check that no other BGP daemon on the node connects to this router.";
         BfdDown: Error, "A BFD session is down.",
-            "Enable BFD for each node on the router, or remove `spec.bfd` from the BgpPeer. Both sides need the same \
-             kind: single-hop on UDP port 3784, or multihop on 4784, where the router may need a lower \
-             `spec.bfd.minimumTtl`. No firewall may block that port, and no other program on the node may use it.";
+            "Enable BFD for each node on the router. Both sides need the same kind: single-hop on UDP port 3784, or \
+             multihop on 4784, where the router may need a lower `spec.bfd.minimumTtl`. No firewall may block that \
+             port, and no other program on the node may use it. If the router has no BFD, remove `spec.bfd` from the \
+             BgpPeer, which restarts its sessions on all nodes.";
         AddressFamilyNotEnabled: Error, "No session carries routes of this address family.",
-            "List the family in `spec.afiSafis` of the BgpPeer and in `spec.families` of the BgpConf, and enable it on \
-             the router. The node may also need an InternalIP of this family.";
+            "List both families in `spec.afiSafis` of the BgpPeer and in `spec.families` of the BgpConf, and enable \
+             them on the router. That restarts the sessions, and routers keep the routes meanwhile only with graceful \
+             restart. The node may also need an InternalIP of this family.";
         RejectedByPolicy: Error, "The policy of the BgpConf rejects the route to every router. With \
              `externalTrafficPolicy: Local`, an aggregate does not replace the host route.",
             "Change the policy, or request another address.",
             "bgp.md#a-policy";
         DiscardRouteMissing: Error, "Packets for unused addresses of an aggregate loop between nodes and routers.",
-            "Add a discard route on each node.", "bgp.md#discard-routes";
+            "Add the routing rules of the guide on each node. Do not use a blackhole route, because pods with \
+             `hostNetwork` could no longer reach the Services.",
+            "bgp.md#discard-routes";
         BgpEipInNodeSubnet: Warning, "The Eip uses only BGP and is in the subnet of the nodes. Clients in this subnet \
              send ARP or NDP requests, and no node answers.",
-            "Set `spec.protocol: layer2` and `spec.bgp.enabled: true`, or use a range outside the subnet.",
+            "Set `spec.protocol: layer2` and `spec.bgp.enabled: true` in one edit, so that the routes stay. Or use a \
+             range outside the subnet.",
             "troubleshooting.md#a-bgp-pool-in-the-subnet-of-the-nodes";
         BfdDisabled: Warning, "Without BFD, a router sends connections to a dead node until the hold timer expires.",
-            "Set `spec.bfd.enabled: true` in the BgpPeer, and enable BFD on the router. Or lower \
-             `spec.timers.config.holdTime` to 9 seconds.";
+            "First set `spec.bfd.enabled: true` in the BgpPeer, and then enable BFD on the router. Or lower \
+             `spec.timers.config.holdTime` to 9 seconds, if the router allows that. A new hold time restarts all \
+             sessions, and routers keep the routes meanwhile only with graceful restart.";
         GracefulRestartDisabled: Warning, "Without graceful restart, each speaker restart changes the routes, and open \
              connections can break.",
             "Set `spec.gracefulRestart.enabled: true` in the BgpConf or the BgpPeer, and enable graceful restart on \
-             the router.";
+             the router. Choose a quiet time, because that restarts all sessions once, and routers remove the routes \
+             meanwhile.";
         BgpPeerDisabled: Warning, "The BgpPeer is administratively down.",
             "After the maintenance, remove `spec.conf.adminDown`.";
         BgpListenFailed: Warning, "Routers cannot connect to the node. Sessions that the node opens still work.",
-            "Set a different `spec.listenPort` in the BgpConf and on the routers, or -1 to disable listening.";
+            "Unless a BgpPeer has `spec.transport.passiveMode`, set `spec.listenPort: -1` in the BgpConf to disable \
+             listening. Otherwise, set a different port there and on the routers.";
         AffinityBehindEcmp: Warning, "`sessionAffinity: ClientIP` applies to each node separately, and routers spread \
              a client's connections across the nodes.",
-            "Configure the routers to hash only by addresses, not by ports. Or give the Service an address in Layer 2.",
+            "Configure the routers to hash only by addresses, not by ports. Or give the Service an address in Layer 2. \
+             Both can break open connections once.",
             "bgp.md#session-affinity";
         PlaintextPassword: Warning, "Anyone who can read the BgpPeer can read its password.",
-            "Store the password in a Secret.",
+            "First store the same password in a Secret that the chart value `speaker.passwordSecrets` lists. Then \
+             replace `spec.conf.authPassword` with `spec.passwordSecretRef` in one edit.",
             "bgp.md#passwords";
     }
     "Eips" {
@@ -325,14 +349,17 @@ reasons! {
             "Create an Eip with free addresses.",
             "eip.md";
         EipOverlap: Error, "Two Eips have the same addresses, and only the older one allocates them.",
-            "Remove the addresses from `spec.address` of one of them.";
+            "Remove the addresses from `spec.address` of the Eip that has not allocated them, usually the newer one, \
+             and give it others if it needs them. Otherwise, the addresses in use get the protocol and the nodes of \
+             the other Eip.";
         EipExhausted: Warning, "The Eip has no free address.",
-            "Add addresses to `spec.address`. Another Eip can also serve new Services, but that does not clear the \
-             warning.";
+            "Add addresses to `spec.address`. Another Eip does not clear the warning, and serves the same Services \
+             only if it has the same selectors and default annotation.";
         AddressConflict: Error, "A host outside the cluster uses the address.",
             "Find the host by its MAC address and give it another address; the conflict clears within five minutes. Or \
-             leave the address to the host: move each Service that has it with the command in its message, and exclude \
-             it from the Eip. A Service that waits without an address tries again when you edit the Eip or add one.",
+             leave the address to the host: move each Service that has it with the command in its message, which ends \
+             its open connections, and exclude the address from the Eip. A Service that waits without an address tries \
+             again when you edit the Eip.",
             "eip.md#an-address-that-another-host-uses";
         AddressOutsideSubnet: Warning, "The Layer 2 address is not in the subnet of any node, so clients need a route \
              to it.",
@@ -364,7 +391,7 @@ reasons! {
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select \
              ironlb.",
             "Correct the class or the annotation as described in the message. For a Service without a class, you can \
-             also set the chart value `serviceSelection: all`.",
+             also set the chart value `serviceSelection: all`, which gives every such Service an address.",
             "concepts.md#which-services-ironlb-serves";
         ServiceIgnored: Warning, "Neither ironlb nor any other load balancer appears to serve the Service.",
             "If ironlb should serve it, follow the instructions in the message. Otherwise check the load balancer that \
@@ -380,69 +407,78 @@ reasons! {
             "eip.md#limit-a-pool-to-namespaces";
         NoLongerSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is \
              misspelled. It keeps its address, but similar new Services get none.",
-            "Correct `serviceSelection`, `loadBalancerClass` or the annotation, or hand the Service to another load \
-             balancer.",
+            "Correct `serviceSelection`, `loadBalancerClass` or the annotation. Or hand the Service to another load \
+             balancer, which releases its address.",
             "other-load-balancers.md#hand-a-service-to-another-load-balancer";
         NoMatchingEip: Error, "No Eip has the address, or matches the namespace, labels, protocol and IP family of the \
              Service.",
-            "Create a matching Eip, or name one in the annotation `ironlb.io/eip`.",
+            "Follow the instructions in the message. If an Eip lacks the IP family, add a range to its `spec.address`, \
+             because a new Eip may not be offered to the Service.",
             "eip.md#which-pool-a-service-gets-its-address-from";
         EipNotFound: Error, "The Eip that the Service names does not exist.",
             "Create the Eip, or correct the annotation.";
         EipUnavailable: Error, "The Eip does not allocate new addresses, because it is disabled, is being deleted, has \
              an invalid field, or has no usable address.",
-            "Correct the Eip as described in its conditions, or use another Eip. A restored Service waits for its old \
-             address, unless you remove its annotation `ironlb.io/allocation`.";
+            "Correct the Eip as described in its conditions, or name another Eip as the message says. A restored \
+             Service waits for its old address, unless you remove its annotation `ironlb.io/allocation`.";
         WaitingForEip: Error, "The Service was restored from a backup, and is waiting for an Eip with its old \
              address.",
             "Create the Eip. To give the address up and get another one, remove the annotation `ironlb.io/allocation`.",
             "eip.md#restoring-a-backup";
         NoFreeAddress: Error, "The Eips that the Service can use have no free addresses.",
-            "Add addresses to `spec.address` of the Eip, or delete a Service. Another Eip helps only if it has the same \
-             selectors, or is a default Eip like the full one.",
+            "Add addresses to `spec.address` of the Eip, or free an address by deleting its Services. Another Eip \
+             helps only if it has the same selectors and default annotation as the full one, and the Service names no \
+             Eip.",
             "eip.md#which-pool-a-service-gets-its-address-from";
         QuotaExceeded: Error, "The namespace has reached its quota of addresses in the Eip.",
-            "Delete a Service, share an address, or raise `spec.quota` of the Eip.";
+            "Delete Services until the namespace is below the quota, or raise `spec.quota` of the Eip.";
         RequestedAddressNotInEip: Error, "The requested address is not in any Eip, is not in the Eip that the Service \
              names, or is excluded.",
-            "Request another address, or add this one to the Eip.";
+            "Request another address, or put this one into `spec.address` of the Eip and do not exclude it.";
         InfrastructureAddress: Error, "The cluster or its network uses the address, for example for a node or a \
              gateway.",
-            "Request another address. To use a node's address intentionally, set `spec.allowNodeAddresses` in the Eip.",
+            "Request another address. To use a node's address intentionally, list it as a single address in the Eip, \
+             and set `spec.allowNodeAddresses`. Never do that with kube-proxy in IPVS mode, because the other nodes \
+             lose their connection to that node.",
             "eip.md#addresses-that-no-service-gets";
         AddressReserved: Error, "The requested address is reserved for another Service.",
             "Request another address, or change `spec.reservations` of the Eip.",
             "eip.md#reservations-an-address-outlives-its-service";
         AddressTaken: Error, "Another Service has the requested address, and the two cannot share it.",
             "Follow the instructions in the message. To free the address instead, request another one for the Service \
-             that has it.",
+             that has it, whose clients must then use the new address.",
             "eip.md#sharing-an-address";
         PortConflict: Error, "Two Services have the same address, and use the same port or need different nodes.",
-            "Change the port, allow the sharing as the message says, or request another address.", "eip.md#sharing-an-address";
+            "Follow the instructions in the message. If you request another address or change a port, the clients of \
+             that Service must use the new one.",
+            "eip.md#sharing-an-address";
         ExternalIpConflict: Error, "One Service lists the address of another in `spec.externalIPs`, and may receive \
              its traffic.",
-            "Remove the entry. An administrator can find both Services with `ironlb explain`.",
+            "Remove the entry. To share the address on other ports instead, give both Services the same annotation \
+             `ironlb.io/sharing-key`, and allow sharing in `spec.sharing` of the Eip. An administrator can find both \
+             Services with `ironlb explain`.",
             "eip.md#addresses-in-externalips";
         AddressNotInEip: Warning, "The Service keeps an address that is no longer in `spec.address` of an Eip, or is \
              excluded.",
-            "To move the Service, run the command in its message. If clients need the old address, add it to an Eip \
-             again, and do not exclude it.",
+            "If clients need the old address, add it to an Eip again, and do not exclude it. Otherwise, move the \
+             Service with the command in its message, which ends its open connections.",
             "eip.md#change-the-range";
         FurtherAddressNotServed: Error, "The Service has several addresses of one IP family, and ironlb does \
              not serve all of its addresses, because one is in no Eip or there are more than eight.",
             "Add the address to an Eip, or release the addresses that clients do not need.",
             "services.md#several-addresses-of-one-ip-family";
         ReservationHeld: Warning, "A Service keeps an address that is now reserved for another Service.",
-            "Request another address to release it.";
+            "Request another address to release it, which ends the Service's open connections.";
         SharingNotAllowed: Warning, "Two Services keep sharing an address, although a new Service could not join them.",
-            "Give both Services the same sharing key or address request, and allow sharing in `spec.sharing` of the \
-             Eip. Or request another address.",
+            "Request another address for one Service, which ends its open connections. Or give both Services the same \
+             sharing key, and allow sharing in `spec.sharing` of the Eip.",
             "eip.md#sharing-an-address";
         RequestIgnored: Warning, "The Service keeps its address, although one of its fields requests something else.",
             "Correct or remove the field as described in the message.", "eip.md";
         ConflictingRequests: Warning, "OpenELB 0.5 assigned the address in `spec.loadBalancerIP`, and the annotation \
              requests another one.",
-            "Remove one of the two requests.",
+            "To keep the address, remove the annotation. If you remove `spec.loadBalancerIP` instead, the Service \
+             moves.",
             "migration-from-openelb.md#4-verify-the-migration";
     }
     "The announcement of an address" {
@@ -479,8 +515,9 @@ reasons! {
              `ironlb.io/announce: Always`.";
         NoLocalEndpoint: Error, "`externalTrafficPolicy` is `Local`, and no node that could announce the address has a \
              ready pod.",
-            "Run a pod on such a node, or set the policy to `Cluster`. `ironlb explain` lists the nodes. If Services \
-             share the address, use pod affinity to run their pods on the same nodes.",
+            "Run a pod on such a node, or set the policy to `Cluster`, which hides the addresses of clients. `ironlb \
+             explain` lists the nodes. If Services share the address, use pod affinity to run their pods on the same \
+             nodes.",
             "concepts.md#traffic-policy";
         NoArpReply: Error, "A node answers for the address, but other nodes get no ARP or NDP reply.",
             "Check the network between the nodes. On Wi-Fi, set the interface to promiscuous mode. On a hypervisor or \
@@ -514,7 +551,9 @@ reasons! {
     "The connection test of doctor" {
         AddressUnreachable: Error, "A connection to the address failed.",
             "Start with the findings above. Then check the causes in the message, which lists the most likely one \
-             first. In Layer 2, a switch with ARP or ND suppression may also keep clients on the previous owner.",
+             first. In Layer 2, a switch with ARP or ND suppression may also keep clients on the previous owner. A \
+             node also drops new connections while its conntrack table is full, so compare `nf_conntrack_count` with \
+             `nf_conntrack_max`.",
             "troubleshooting.md#no-client-reaches-the-address";
         ServiceUnreachable: Error, "Packets seem to reach a node, but no pod accepts the connection.",
             "Check that the pods listen on the `targetPort`, and that no NetworkPolicy or firewall blocks the port.",
