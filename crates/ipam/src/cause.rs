@@ -156,7 +156,7 @@ pub enum RefusalCause {
     VipInExternalIps { address: IpAddr, by: OtherService },
     /// The Service lists the vip of another Service in `spec.externalIPs`.
     ExternalIpTaken { address: IpAddr, by: OtherService },
-    /// The Service lists an address of an Eip in `spec.externalIPs`, and requests no address.
+    /// The Service lists an address of an Eip in `spec.externalIPs`, and no Service has that address.
     ExternalIpNotAnnounced { address: IpAddr, eip: EipName },
     /// The Service has `loadBalancerSourceRanges`, and lists an address of an Eip in `spec.externalIPs`.
     ExternalIpWithSourceRanges { address: IpAddr },

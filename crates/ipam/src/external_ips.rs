@@ -7,6 +7,8 @@ use std::net::IpAddr;
 use ironlb_model::{Pools, Service, ServiceId, Snapshot};
 
 use crate::cause::{OtherService, RefusalCause};
+use crate::sharing::may_list;
+use crate::taken::Taken;
 use crate::verdict::ServiceVerdict;
 
 /// True if the entries of this Service count as requests. Envoy Gateway writes the `addresses` of a Gateway there.
@@ -38,7 +40,7 @@ pub(crate) fn listers(snapshot: &Snapshot) -> Listers<'_> {
 ///
 /// These notes come last, because the first note is the reason of the condition, and later plans and speakers read some
 /// reasons.
-pub(crate) fn add_notes(services: &mut [ServiceVerdict], listing: &[usize], pools: &Pools<'_>) {
+pub(crate) fn add_notes(services: &mut [ServiceVerdict], listing: &[usize], pools: &Pools<'_>, taken: &Taken<'_>) {
     if listing.is_empty() {
         return;
     }
@@ -46,15 +48,23 @@ pub(crate) fn add_notes(services: &mut [ServiceVerdict], listing: &[usize], pool
 
     let mut first_lister_of_vip: BTreeMap<IpAddr, usize> = BTreeMap::new();
     for &lister in listing {
-        for address in foreign_entries(&services[lister]).filter(|address| holders.contains_key(address)) {
-            first_lister_of_vip.entry(address).or_insert(lister);
+        let service = &services[lister].service;
+        let mut first_taken = None;
+        for address in foreign_entries(&services[lister]) {
+            let Some(&holder) = holders.get(&address).and_then(|all| all.first()) else { continue };
+            let holder = &services[holder].service.id;
+            let eip = pools.eip_of(address, holder);
+            if !eip.is_some_and(|eip| may_list(service, address, pools.eip(eip).sharing, taken)) {
+                first_lister_of_vip.entry(address).or_insert(lister);
+                let by = OtherService::new(holder.clone(), service);
+                first_taken.get_or_insert(RefusalCause::ExternalIpTaken { address, by });
+            }
         }
 
         if services[lister].verdict.ours.is_ok() {
-            let taken = find_taken_entry(&services[lister], services, &holders);
             let unannounced = find_unrestricted_entry(&services[lister], &holders, pools)
                 .or_else(|| find_unannounced_entry(&services[lister], &holders, pools));
-            services[lister].verdict.notes.extend(taken);
+            services[lister].verdict.notes.extend(first_taken);
             services[lister].verdict.notes.extend(unannounced);
         }
     }
@@ -73,14 +83,6 @@ fn foreign_entries(lister: &ServiceVerdict) -> impl Iterator<Item = IpAddr> {
     lister.service.external_ips.iter().copied().filter(|address| lister.verdict.addresses().all(|own| own != *address))
 }
 
-/// The note about the first entry that is the vip of another Service.
-fn find_taken_entry(lister: &ServiceVerdict, services: &[ServiceVerdict], holders: &Holders) -> Option<RefusalCause> {
-    let address = foreign_entries(lister).find(|address| holders.contains_key(address))?;
-    let holder = *holders[&address].first()?;
-    let by = OtherService::new(services[holder].service.id.clone(), &lister.service);
-    Some(RefusalCause::ExternalIpTaken { address, by })
-}
-
 /// The note about the first entry that escapes the source ranges: a vip of the Service, or a free address of an Eip.
 fn find_unrestricted_entry(lister: &ServiceVerdict, holders: &Holders, pools: &Pools<'_>) -> Option<RefusalCause> {
     lister.service.source_ranges.as_ref()?;
@@ -91,7 +93,8 @@ fn find_unrestricted_entry(lister: &ServiceVerdict, holders: &Holders, pools: &P
 
 /// The note about the first entry that the user may have meant as a request: an address of an Eip without a holder.
 fn find_unannounced_entry(lister: &ServiceVerdict, holders: &Holders, pools: &Pools<'_>) -> Option<RefusalCause> {
-    if !lister.service.requested.is_empty() {
+    // The Service must first get the address that it waits for.
+    if !lister.verdict.unmet.is_empty() {
         return None;
     }
     for address in foreign_entries(lister).filter(|address| !holders.contains_key(address)) {

@@ -84,7 +84,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     // Must be the last pass, because it also completes the verdicts.
     drafts.run_pass(Pass::Any, Allocation::allocate_any, &mut allocation, observer);
 
-    external_ips::add_notes(&mut drafts.services, &drafts.with_external_ips, &pools);
+    external_ips::add_notes(&mut drafts.services, &drafts.with_external_ips, &pools, &allocation.taken);
     observer.on_end(&mut allocation);
     displaced::advise(allocation, &mut drafts.services, &drafts.with_displaced);
     hidden::mark(&mut drafts.services, snapshot);

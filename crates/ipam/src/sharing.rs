@@ -50,6 +50,14 @@ fn both_consent(a: &Service, b: &Service, address: IpAddr) -> bool {
     a.has_same_key(b) || (needs_no_key && a.requested.contains(&address) && b.requested.contains(&address))
 }
 
+/// True if this Service may list the address of other Services in `spec.externalIPs`. An entry changes no announcement,
+/// so the traffic policies do not matter.
+pub(crate) fn may_list(service: &Service, address: IpAddr, sharing: Sharing, taken: &Taken<'_>) -> bool {
+    taken.holders_to_compare(address, service).all(|holder| {
+        lets_share(sharing, holder, service) && holder.has_same_key(service) && holder.ports.is_disjoint(&service.ports)
+    })
+}
+
 /// Error if this Service may not join the Services that hold the address.
 pub(crate) fn check_join(
     service: &Service,

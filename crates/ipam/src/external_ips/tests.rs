@@ -1,6 +1,6 @@
 //! A row for each rule about `spec.externalIPs`.
 
-use ironlb_model::{FamilyPolicy, Service, ServiceId};
+use ironlb_model::{FamilyPolicy, Service, ServiceId, Sharing};
 
 use crate::testing::*;
 use crate::{Overlay, Plan, plan};
@@ -87,6 +87,38 @@ fn entry_with_the_vip_of_another_service_is_reported_without_names_of_other_tena
 }
 
 #[test]
+fn entry_on_other_ports_is_no_conflict_if_all_services_have_one_key_and_the_eip_allows_sharing() {
+    let game = |id| internal(id, &["10.0.0.1"]).key("k").ports(&[25565]);
+    let web = || service("n/web").holds(&["10.0.0.1"]);
+    let with_key = || vec![web().key("k")];
+    let mail = service("n/mail").holds(&["10.0.0.1"]).key("k").ports(&[25565]);
+
+    for (what, sharing, lister, mut services, is_conflict) in [
+        ("one namespace", Sharing::Namespace, game("n/game"), with_key(), false),
+        ("two namespaces", Sharing::Cluster, game("m/game"), with_key(), false),
+        ("an Eip for one namespace", Sharing::Namespace, game("m/game"), with_key(), true),
+        ("an Eip without sharing", Sharing::Never, game("n/game"), with_key(), true),
+        ("another key", Sharing::Cluster, game("n/game").key("other"), with_key(), true),
+        ("only the lister has a key", Sharing::Cluster, game("n/game"), vec![web()], true),
+        ("no keys", Sharing::Cluster, game("n/game").with(|s| s.details = None), vec![web()], true),
+        ("the same port", Sharing::Cluster, game("n/game").ports(&[80, 25565]), with_key(), true),
+        ("the port of a second holder", Sharing::Cluster, game("n/game"), vec![web().key("k"), mail], true),
+        (
+            "a second lister without the key",
+            Sharing::Cluster,
+            game("n/game"),
+            vec![web().key("k"), internal("z/x", &["10.0.0.1"])],
+            true,
+        ),
+    ] {
+        services.push(lister);
+        let plan = planned(&snapshot(&[eip("a", "10.0.0.1").with(|e| e.sharing = sharing)], &services));
+
+        assert_eq!(reasons(&plan, "n/web").contains(&"VipInExternalIps"), is_conflict, "{what}");
+    }
+}
+
+#[test]
 fn free_entry_is_a_request_only_for_the_first_address() {
     let pool = || eip("a", "10.0.0.1-10.0.0.4").default_eip();
     let s = || lists("n/s", &["192.0.2.1", "10.0.0.3"]);
@@ -107,7 +139,7 @@ fn free_entry_is_a_request_only_for_the_first_address() {
         ),
         ("an entry twice", pool(), lists("n/s", &["10.0.0.3", "10.0.0.3"]), idle(), "10.0.0.3", &[]),
         ("its own vip", pool(), s().holds(&["10.0.0.3"]), idle(), "10.0.0.3", &[]),
-        ("a request", pool(), s().requested(&["10.0.0.1"]), idle(), "10.0.0.1", &[]),
+        ("a request", pool(), s().requested(&["10.0.0.1"]), idle(), "10.0.0.1", unannounced),
         ("an address", pool(), s().holds(&["10.0.0.2"]), idle(), "10.0.0.2", unannounced),
         (
             "a remembered address",
