@@ -29,7 +29,9 @@ pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict]
         let entry = &mut services[*index];
         let Some(service) = snapshot.services.get(&entry.service.id) else { continue };
         let verdict = &mut entry.verdict;
-        let advice = [verdict.advice.take(), warning_about_several(verdict), suggestions.make_advice(service, verdict)];
+        // A refusal has its own fixes, and the command could be refused for the same cause.
+        let command = suggestions.make_advice(service, verdict).filter(|_| verdict.unmet.is_empty());
+        let advice = [verdict.advice.take(), warning_about_several(verdict), command];
         verdict.advice = advice.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
     }
 }

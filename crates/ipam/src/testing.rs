@@ -1,8 +1,9 @@
 //! Plans for tests. The values that go into them are in `ironlb-testkit`.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use ironlb_model::{ServiceId, Snapshot};
+use ironlb_model::{ConditionStatus, IngressAddress, ServiceId, Snapshot};
 pub(crate) use ironlb_testkit::*;
 
 use crate::{Overlay, Plan, plan};
@@ -22,4 +23,30 @@ pub(crate) fn reasons(plan: &Plan, id: &str) -> Vec<&'static str> {
     let id = ServiceId::parse(id).expect("namespace/name");
     let verdict = plan.verdict(&id).unwrap_or_else(|| panic!("no verdict on {id}"));
     verdict.unmet.iter().chain(&verdict.notes).map(variant).collect()
+}
+
+/// The snapshot after every verdict is applied.
+pub(crate) fn after_plan(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
+    let mut after = snapshot.clone();
+    for entry in &plan.services {
+        let (mut service, verdict) = ((*entry.service).clone(), &entry.verdict);
+        service.ingress.retain(|i| !matches!(i, IngressAddress::Ip(a) if verdict.released.contains(a)));
+        for vip in &verdict.vips {
+            if !service.addresses().any(|held| held == vip.address) {
+                service.ingress.push(IngressAddress::Ip(vip.address));
+            }
+        }
+        if verdict.no_longer_ours {
+            (service.record, service.conditions, service.has_openelb_finalizer) = Default::default();
+        } else if verdict.ours.is_ok() {
+            service = with_reason(service, verdict.reason().name(), 1);
+            if !verdict.is_assigned(&entry.service) {
+                service.conditions[0].status = ConditionStatus::False;
+            }
+            service.record.addresses = verdict.record(&entry.service).addresses;
+            service.has_openelb_finalizer = false;
+        }
+        after.services.insert(service.id.clone(), Arc::new(service));
+    }
+    after
 }

@@ -5,11 +5,12 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
 use ironlb_model::well_known::annotation::{
-    ADDRESSES, ALLOCATION, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY, SOURCE_RANGES,
+    ADDRESSES, ALLOCATION, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SOURCE_RANGES,
 };
 use ironlb_model::{EipName, FamilyPolicy, IpFamily, OptIn, Port, Product, Record, Service, ServiceId, Sharing};
 
 use super::{NotShared, OtherService, RefusalCause};
+use crate::requested::wanted_families;
 
 impl fmt::Display for OtherService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -20,7 +21,13 @@ impl fmt::Display for OtherService {
 impl fmt::Display for NotShared {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Refused(cause) => write!(f, "sharing the address of this Service's key was refused: {cause}"),
+            Self::Refused(cause) => {
+                // The other fixes of the cause are for a Service that requests the address.
+                let text = cause.to_string();
+                let parts = text.split("; ").enumerate().filter(|(at, part)| *at == 0 || part.starts_with("to share"));
+                let parts: Vec<&str> = parts.map(|(_, part)| part).collect();
+                write!(f, "sharing the address of this Service's key was refused: {}", parts.join("; "))
+            }
             Self::Limited { eip, sharing: Sharing::Never } => {
                 write!(f, "the sharing key has no effect, because spec.sharing of Eip {eip} is Never")
             }
@@ -34,37 +41,43 @@ impl fmt::Display for NotShared {
 }
 
 impl RefusalCause {
-    /// The message for the owner of this Service. It names the annotation for the Eip that the Service uses.
+    /// The message for the owner of this Service, with the fixes that work for it.
+    ///
+    /// The text does not depend on the status, because ironlb's own write would then cause another write.
     #[must_use]
     pub fn message(&self, service: &Service) -> String {
-        let mut text = self.to_string();
-        let cause = if let Self::SecondFamilyMissing { because, .. } = self { because } else { self };
-        if matches!(cause, Self::WrongFamily { .. }) {
-            text.push_str(match service.family_policy {
-                // In a cluster that lists IPv6 first, a plain Service has only that family.
-                FamilyPolicy::SingleStack => "; to accept the other family, set spec.ipFamilyPolicy: PreferDualStack",
-                // With the other Eip alone, the address of the first family would move. That address may be from
-                // another Eip than the one in this message.
-                FamilyPolicy::PreferDualStack | FamilyPolicy::RequireDualStack => {
-                    ", together with the Eip of the Service's other address and separated by a comma"
-                }
-            });
-        }
-        if matches!(self, Self::RequestsDisagree { .. }) {
-            return text;
+        let text = self.to_string();
+        let mut text = match if let Self::SecondFamilyMissing { because, .. } = self { because } else { self } {
+            Self::RequestsDisagree { .. } => return text,
+            // In a cluster that lists IPv6 first, a plain Service has only that family.
+            Self::WrongFamily { family: IpFamily::V6, .. } if service.family_policy == FamilyPolicy::SingleStack => {
+                text.replace(EIP_WITH_FAMILY, "accept IPv4 with spec.ipFamilyPolicy: PreferDualStack")
+            }
+            Self::InfrastructureAddress { address, .. } if !service.requested.contains(address) => {
+                text.replace("request another address", "add other addresses to the Eip")
+            }
+            _ if service.requested.is_empty() => text,
+            _ => text.replace(OTHER_EIP, &format!("remove any request for an address of this Eip and {OTHER_EIP}")),
+        };
+        // With the new Eip alone, the address of the other family would move.
+        if wanted_families(service).len() > 1 {
+            let both = "(if the Service has an address of the other family, also list its Eip, after a comma)";
+            text = text.replace(&format!("in annotation {EIP}"), &format!("in annotation {EIP} {both}"));
         }
         text.replace(EIP, service.eip_annotation())
     }
 }
 
+const OTHER_EIP: &str = "name another Eip in annotation ironlb.io/eip";
+const EIP_WITH_FAMILY: &str = "name an Eip with this family in annotation ironlb.io/eip";
+const SAME_KEY: &str = "give both Services the same annotation ironlb.io/sharing-key";
+const ALLOW_SHARING: &str = "allow sharing in the Eip's spec.sharing";
+const REPLACES: &str = "which replaces any other address of that family";
 const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address in spec.address of the Eip and set \
     spec.allowNodeAddresses: true (see docs/eip.md for the risks)";
 
 /// It comes before the advice on sharing, because many users want to take the address over instead.
 const ONCE_FREE: &str = "this Service gets the address once it is free";
-
-const SHARE_NODES: &str = "put both Services into one namespace and give them the same annotation \
-    ironlb.io/sharing-key, use externalTrafficPolicy Cluster for both, or request another address";
 
 impl fmt::Display for RefusalCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -87,24 +100,23 @@ impl fmt::Display for RefusalCause {
                  create the Eip, or give the address up with `kubectl -n {} annotate service {} {ALLOCATION}-`",
                 service.namespace, service.name
             ),
-            Self::EipDeleting { eip } => write!(f, "Eip {eip} is being deleted; name another Eip in annotation {EIP}"),
+            Self::EipDeleting { eip } => write!(f, "Eip {eip} is being deleted; {OTHER_EIP}"),
             Self::EipDisabled { eip } => {
-                write!(f, "Eip {eip} has spec.disable: true; set it to false, or use another Eip")
+                write!(f, "Eip {eip} has spec.disable: true; set it to false, or {OTHER_EIP}")
             }
             Self::EipUnreadable { eip } => write!(
                 f,
                 "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip allocates no \
-                 addresses; see the Eip's conditions for details"
+                 addresses; correct the field that the Eip's conditions name"
             ),
             Self::EipNotForService { eip } => write!(
                 f,
                 "Eip {eip} has spec.enforceSelectors: true, and its namespaces or selectors do not match this Service; \
-                 change the Eip's spec.namespaces, spec.namespaceSelector or spec.serviceSelector, or use another Eip"
+                 {OTHER_EIP}, or extend the Eip's spec.namespaces, spec.namespaceSelector or spec.serviceSelector"
             ),
             Self::EipForOtherNamespaces { eip } => write!(
                 f,
-                "Eip {eip} is for other namespaces; use another Eip, add this namespace to the Eip's spec.namespaces \
-                 or spec.namespaceSelector, or set its spec.enforceSelectors to false to accept all requests"
+                "Eip {eip} is for other namespaces; {OTHER_EIP}, or add this namespace to the Eip's spec.namespaces"
             ),
             Self::FamilyClosed { family } => write!(
                 f,
@@ -115,11 +127,13 @@ impl fmt::Display for RefusalCause {
             Self::RangesOnlyInAnnotation => write!(
                 f,
                 "kube-proxy ignores annotation {SOURCE_RANGES}, so this Service gets no new address, which would admit \
-                 every client; copy the ranges to spec.loadBalancerSourceRanges"
+                 every client; copy the ranges to spec.loadBalancerSourceRanges, with at least one for each IP family \
+                 of the Service"
             ),
             Self::EipInOverlap { eip, first } => write!(
                 f,
-                "every address of Eip {eip} is also in the older Eip {first}; remove the addresses from one of the two"
+                "every address of Eip {eip} is also in the older Eip {first}; give Eip {eip} addresses of its own in \
+                 spec.address"
             ),
             Self::EipFull { eips, used, total, reserved, in_conflict, floating, reporters, not_shared } => {
                 let names: Vec<&str> = eips.iter().map(EipName::as_str).collect();
@@ -141,35 +155,39 @@ impl fmt::Display for RefusalCause {
                         nodes.join(", ")
                     )?;
                 }
-                let wait = if *floating { "wait up to five minutes, " } else { "" };
-                write!(f, "; {wait}expand spec.address, or delete a Service that has one of the addresses")?;
-                not_shared.as_ref().map_or(Ok(()), |why| write!(f, "; {why}"))
+                match not_shared {
+                    _ if *floating => f.write_str("; wait up to five minutes, or expand spec.address"),
+                    Some(why) => write!(f, "; expand spec.address; {why}"),
+                    None if *total == 0 => f.write_str("; expand spec.address"),
+                    None => f.write_str("; expand spec.address, or free an address by deleting its Services"),
+                }
             }
             Self::QuotaExceeded { eip, namespace, used, limit } => write!(
                 f,
-                "namespace {namespace} has {used} {} from Eip {eip}, which allows {limit}; delete a Service, share an \
-                 address, or raise the Eip's spec.quota.addressesPerNamespace",
+                "namespace {namespace} has {used} {} from Eip {eip}, which allows {limit}; {}, or raise the Eip's \
+                 spec.quota.addressesPerNamespace above {used}",
                 if *used == 1 { "address" } else { "addresses" },
+                if *limit == 0 { OTHER_EIP } else { "delete Services until the namespace is below the quota" },
             ),
-            Self::WrongFamily { eip, family } => write!(
-                f,
-                "Eip {eip} has no {family} address; add a range to its spec.address, or name another Eip in annotation \
-                 {EIP}"
-            ),
+            Self::WrongFamily { eip, family } => {
+                write!(f, "Eip {eip} has no {family} address; add a range to its spec.address, or {EIP_WITH_FAMILY}")
+            }
             Self::RequestUnreadable { problem } => write!(
                 f,
-                "invalid address request: {problem}; request one address, or one of each family separated by a comma"
+                "invalid address request: {problem}; request one address, or one of each family separated by a comma; \
+                 for each further address, create another Service"
             ),
             Self::RequestWrongFamily { address } => write!(
                 f,
                 "the requested address {address} is {}, but this Service does not use that family; in a dual-stack \
-                 cluster, set spec.ipFamilyPolicy: PreferDualStack, or else request another address",
+                 cluster, set spec.ipFamilyPolicy: PreferDualStack, or else request only an address of the Service's \
+                 family",
                 IpFamily::of(*address)
             ),
             Self::RequestOutsideEip { address, eip } => write!(
                 f,
-                "the requested address {address} is not in Eip {eip}; request an address from this Eip, or name \
-                 another Eip in annotation {EIP}"
+                "the requested address {address} is not in Eip {eip}; request an address from this Eip, or name an Eip \
+                 that has the address in annotation {EIP}"
             ),
             Self::RequestOutsideEveryEip { address } => write!(
                 f,
@@ -183,13 +201,13 @@ impl fmt::Display for RefusalCause {
             ),
             Self::InfrastructureAddress { address, by } => write!(
                 f,
-                "no Service can have {address}, because it is {by}; request another address, or {}",
-                if by.is_node() { ALLOW_NODE_ADDRESS } else { "add addresses to the Eip" }
+                "no Service can have {address}, because it is {by}; request another address{}",
+                if by.is_node() { format!(", or {ALLOW_NODE_ADDRESS}") } else { String::new() }
             ),
             Self::RequestInOverlap { address, eip, first } => write!(
                 f,
-                "the requested address {address} is in Eip {eip} and in the older Eip {first}; name Eip {first}, or \
-                 remove the address from one of the two"
+                "the requested address {address} is in Eip {eip} and in the older Eip {first}; name Eip {first} in \
+                 annotation {EIP}, or remove the address from spec.address of Eip {first}"
             ),
             Self::Reserved { address, eip, index } => write!(
                 f,
@@ -199,8 +217,8 @@ impl fmt::Display for RefusalCause {
             Self::PausedAfterConflicts { family, last } => write!(
                 f,
                 "a host outside the cluster answered for each {family} address that this Service has tried{}, so the \
-                 next try comes after 5 to 60 minutes; to end the pause, exclude the addresses of other hosts from \
-                 the Eip, or add or name another Eip",
+                 next try comes after 5 to 60 minutes; to end the pause, exclude the addresses of other hosts from the \
+                 Eip and make sure that it has free ones, or name an Eip with free addresses in annotation {EIP}",
                 last.map_or_else(String::new, |address| format!(", most recently {address}"))
             ),
             Self::InConflict { address, eip, mac, node } => write!(
@@ -211,7 +229,8 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestTaken { address, by, port: Some(port) } => write!(
                 f,
-                "{by} has the requested address {address} and uses {} as well; {ONCE_FREE}; to share it, change a port",
+                "{by} has the requested address {address} and uses {} as well; {ONCE_FREE}; to share it, change a port \
+                 and {SAME_KEY}",
                 PortText(*port, by)
             ),
             Self::RequestTaken { address, by, port: None } => write!(
@@ -228,7 +247,7 @@ impl fmt::Display for RefusalCause {
             Self::SharingForbidden { address, by, sharing: Sharing::Namespace } => write!(
                 f,
                 "{by} has the requested address {address}; {ONCE_FREE}; to share it on other ports across namespaces, \
-                 set the Eip's spec.sharing to Cluster (see docs/eip.md for the risks)"
+                 set the Eip's spec.sharing to Cluster (see docs/eip.md for the risks) and {SAME_KEY}"
             ),
             Self::SharingForbidden { address, by, .. } => write!(
                 f,
@@ -237,18 +256,18 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharingNotRequested { address, by } => write!(
                 f,
-                "{by} has the requested address {address}; {ONCE_FREE}; to share it on other ports, give both Services \
-                 the same annotation {SHARING_KEY}"
+                "{by} has the requested address {address}; {ONCE_FREE}; to share it on other ports, {SAME_KEY}"
             ),
             Self::SharingWouldMoveOwner { address, by } => write!(
                 f,
-                "{by} has the requested address {address}; {ONCE_FREE}; sharing could change which node announces it, \
-                 because one of the Services has externalTrafficPolicy Local; {SHARE_NODES}"
+                "{by} has the requested address {address}, and sharing could change which node announces it, because \
+                 one of the Services has externalTrafficPolicy Local; {ONCE_FREE}; {}",
+                how_to_share_nodes(by)
             ),
             Self::HeldByOther { address, by: Some(other), .. } if other.product == Product::ServiceLb => write!(
                 f,
                 "the status lists {address}, and {other} serves this Service, so ironlb does not change or announce \
-                 the address; {}",
+                 the address; to get a new address instead, follow docs/migration-from-others.md, in which you {}",
                 other.product.limit()
             ),
             Self::HeldByOther { address, by: Some(other), .. } => write!(
@@ -264,13 +283,19 @@ impl fmt::Display for RefusalCause {
                  the status and get a new one, after the other load balancer is gone, run `{}`",
                 cleanup_command(service)
             ),
-            Self::OtherLoadBalancer { other, class } => {
-                write!(
-                    f,
-                    "{other} serves this Service as well, so ironlb does not assign it a new address; {}",
-                    other.product.fix(class)
-                )
-            }
+            Self::OtherLoadBalancer { other, class } if other.product == Product::ServiceLb => write!(
+                f,
+                "{other} serves this Service as well, so ironlb does not assign it a new address; {} (this ends all \
+                 its addresses, so first read docs/migration-from-others.md)",
+                other.product.fix(class)
+            ),
+            Self::OtherLoadBalancer { other, class } => write!(
+                f,
+                "{other} serves this Service as well, so ironlb does not assign it a new address; to run both, \
+                 recreate this Service with spec.loadBalancerClass: {class}, which releases any address that it has; \
+                 to replace {}, follow docs/other-load-balancers.md",
+                other.product.name()
+            ),
             Self::OpenElbRunning { what } => write!(
                 f,
                 "OpenELB is still in this cluster, so ironlb only observes; remove {} (see \
@@ -342,9 +367,8 @@ impl fmt::Display for RefusalCause {
             ),
             Self::HeldInOtherEip { address, eip, named } => write!(
                 f,
-                "{address} is in {}, but this Service names Eip {named}; the Service keeps the address; to move it, \
-                 request an address of that Eip, or remove annotation {EIP} and any request for this address, then set \
-                 the annotation again; to keep the address, name the Eip that contains it",
+                "{address} is in {}, but this Service names Eip {named}; the Service keeps the address; to stay, \
+                 remove annotation {EIP}; to move, request an address of Eip {named}",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
@@ -355,13 +379,13 @@ impl fmt::Display for RefusalCause {
             Self::HeldByOlderRule { address, requested } => write!(
                 f,
                 "this Service keeps {address}, which OpenELB 0.5 assigned from spec.loadBalancerIP, but the annotation \
-                 requests {requested}; remove one of the two requests"
+                 requests {requested}; to keep the address, remove the annotation; to move, remove spec.loadBalancerIP"
             ),
             Self::RequestIgnored { by, requested } => write!(
                 f,
                 "{by} requests {}, but the Service keeps the address that it had before ironlb read this annotation; \
-                 correct the annotation, or move the Service by removing every annotation with this request and then \
-                 adding it again (do not use kubectl replace)",
+                 put the present address into the annotation, or move the Service by removing every annotation with \
+                 this request and then adding it again (do not use kubectl replace)",
                 listed(requested)
             ),
             Self::RequestsDisagree { counts, ignored } => {
@@ -378,40 +402,43 @@ impl fmt::Display for RefusalCause {
                 PortText(*port, with)
             ),
             Self::SharedClash { address, with, port: None } => {
-                write!(f, "{with} also has {address}, and the two cannot share it; {SHARE_NODES}")
+                let share = how_to_share_nodes(with);
+                write!(f, "{with} also has {address}, and the two cannot share it; request another address, or {share}")
             }
             Self::SharedByOlderRule { address, with } => write!(
                 f,
-                "{with} also has {address}, which the current rules would not allow, but both keep the address; give \
-                 both Services the same annotation {SHARING_KEY} and allow sharing in the Eip's spec.sharing, or \
-                 request another address"
+                "{with} also has {address}, which the current rules would not allow, but both keep the address; \
+                 request another address, or {SAME_KEY}, and {ALLOW_SHARING}"
             ),
             Self::VipInExternalIps { address, by } => write!(
                 f,
-                "{by} lists {address} in spec.externalIPs, so it may receive this Service's traffic; remove the entry, \
-                 or ask an administrator to find that Service with `ironlb explain`"
+                "{by} lists {address} in spec.externalIPs, so it may receive this Service's traffic; remove the entry \
+                 (an administrator can find that Service with `ironlb explain`); to share the address on other ports, \
+                 {SAME_KEY}, and {ALLOW_SHARING}"
             ),
             Self::ExternalIpTaken { address, by } => write!(
                 f,
                 "spec.externalIPs lists {address}, which is the address of {by}, so its clients may reach this \
-                 Service; remove the entry"
+                 Service; remove the entry, and request the address with annotation {ADDRESSES} if this Service should \
+                 get it once it is free; to share it on other ports, {SAME_KEY}, and {ALLOW_SHARING}"
             ),
             Self::ExternalIpNotAnnounced { address, eip } => write!(
                 f,
                 "spec.externalIPs lists {address} of Eip {eip}, but ironlb does not announce it, because an entry \
-                 counts only for the first address of a Service, and only if it can be allocated; to get it, set \
-                 annotation {ADDRESSES}: {address}"
+                 counts only for the first address of a Service, and only if it can be allocated; to serve it as well, \
+                 remove the entry and request the address for a second Service; to move to it, set annotation \
+                 {ADDRESSES}: {address}, {REPLACES}"
             ),
             Self::ExternalIpWithSourceRanges { address } => write!(
                 f,
                 "spec.externalIPs lists {address}, and kube-proxy may not apply loadBalancerSourceRanges to such an \
                  entry, so it is not a request and any client may get through; remove the entry, and request the \
-                 address with annotation {ADDRESSES}: {address}"
+                 address with annotation {ADDRESSES}: {address}, {REPLACES}"
             ),
             Self::CalicoRequest { address } => write!(
                 f,
                 "annotation {CALICO_ADDRESSES} requests {address}, but ironlb does not apply this annotation; to get \
-                 the address, set annotation {ADDRESSES}: {address}"
+                 the address, set annotation {ADDRESSES}: {address}, {REPLACES}"
             ),
             Self::UnservedWithoutEip { addresses } => write!(
                 f,
@@ -441,7 +468,20 @@ impl fmt::Display for RefusalCause {
 #[must_use]
 pub fn how_to_add_ranges(family: IpFamily) -> String {
     let (all, none) = family.choose(("0.0.0.0/0", "127.0.0.1/32"), ("::/0", "::1/128"));
-    format!("add the ranges of your clients, or {none} to admit none, or {all} to admit all")
+    // The ipset of that mode cannot hold a /0, so kube-proxy drops every client. The halves turn off pod failover.
+    let halves = family.choose("0.0.0.0/1 and 128.0.0.0/1", "::/1 and 8000::/1");
+    format!(
+        "add the ranges of your clients ({none} admits none), or {all} to admit all (kube-proxy in IPVS mode before \
+         Kubernetes 1.34 needs {halves} instead)"
+    )
+}
+
+/// The advice for two Services that need different nodes.
+fn how_to_share_nodes(other: &OtherService) -> String {
+    if other.is_named {
+        return format!("to share it, {SAME_KEY}, and run their pods on the same nodes");
+    }
+    "to share it, use externalTrafficPolicy Cluster for both, which hides the addresses of clients".to_owned()
 }
 
 fn listed(addresses: &[IpAddr]) -> String {

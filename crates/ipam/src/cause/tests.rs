@@ -1,6 +1,8 @@
+mod advice;
+
 use std::collections::BTreeSet;
 
-use ironlb_model::{FamilyPolicy, OtherLoadBalancer, Product};
+use ironlb_model::{OtherLoadBalancer, Product};
 
 use ironlb_model::Transport;
 
@@ -214,32 +216,9 @@ fn no_message_has_details_of_services_in_another_namespace() {
 fn taken_address_is_promised_once_it_is_free_unless_two_services_wait_for_each_other() {
     for cause in all_reasons().iter().filter(|cause| cause.reason() == Reason::AddressTaken) {
         let text = cause.to_string();
-        let before_sharing = text.split("shar").next().unwrap();
+        let before_sharing = text.split("to share").next().unwrap();
 
         let is_swap = matches!(cause, RefusalCause::RequestsSwapped { .. });
         assert_eq!(before_sharing.contains("once it is free"), !is_swap, "{text}");
-    }
-}
-
-#[test]
-fn single_stack_service_of_another_family_is_told_to_prefer_both() {
-    let cause = RefusalCause::WrongFamily { eip: "a".into(), family: IpFamily::V6 };
-    let dual = Service { family_policy: FamilyPolicy::RequireDualStack, ..service("n/s") };
-
-    assert!(cause.message(&service("n/s")).contains("PreferDualStack"));
-    assert!(!cause.message(&dual).contains("PreferDualStack"));
-}
-
-#[test]
-fn dual_stack_service_is_told_to_keep_the_eip_of_its_first_family() {
-    let required = RefusalCause::WrongFamily { eip: "a".into(), family: IpFamily::V6 };
-    let preferred = RefusalCause::SecondFamilyMissing { family: IpFamily::V6, because: Box::new(required.clone()) };
-
-    for (cause, family_policy) in
-        [(required, FamilyPolicy::RequireDualStack), (preferred, FamilyPolicy::PreferDualStack)]
-    {
-        let message = cause.message(&Service { family_policy, ..service("n/s") });
-
-        assert!(message.contains("ironlb.io/eip, together with the Eip of the Service's other address"), "{message}");
     }
 }

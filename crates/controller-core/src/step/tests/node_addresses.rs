@@ -114,7 +114,7 @@ fn waiting_service_gets_the_address_five_minutes_after_it_has_left_the_node() {
     assert_eq!(waiting.next_wake, Some(seconds(1300)));
     let shown = cluster.snapshot.services[&service("n/web").id].condition(ADDRESS_ASSIGNED).unwrap();
     assert!(shown.message.contains("1 of 1 in use in Eip a or on a node in the last five minutes"), "{shown:?}");
-    assert!(shown.message.contains("; wait up to five minutes, expand spec.address"), "{shown:?}");
+    assert!(shown.message.contains("; wait up to five minutes, or expand spec.address"), "{shown:?}");
 
     assert_eq!(vips(&cluster.settle(1300).plan, "n/web"), ips(&[FLOATING]));
 }

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    ADDRESS_ASSIGNED, AddressRange, ConditionStatus, Eip, IngressAddress, IpFamily, OptIn, Pool, Reservation, Reservee,
-    Service, ServiceId, Snapshot, WallTime,
+    ADDRESS_ASSIGNED, AddressRange, Eip, IngressAddress, IpFamily, OptIn, Pool, Reservation, Reservee, Service,
+    ServiceId, Snapshot, WallTime,
 };
 use proptest::prelude::*;
 use proptest::test_runner::Config;
@@ -43,32 +43,6 @@ fn holders(snapshot: &Snapshot, plan: &Plan) -> BTreeMap<IpAddr, BTreeSet<Servic
 /// The addresses of each Service after every verdict is applied.
 fn held_after(snapshot: &Snapshot, plan: &Plan) -> BTreeMap<ServiceId, BTreeSet<IpAddr>> {
     after_plan(snapshot, plan).services.values().map(|s| (s.id.clone(), s.addresses().collect())).collect()
-}
-
-/// The snapshot after every verdict is applied.
-fn after_plan(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
-    let mut after = snapshot.clone();
-    for entry in &plan.services {
-        let (mut service, verdict) = ((*entry.service).clone(), &entry.verdict);
-        service.ingress.retain(|i| !matches!(i, IngressAddress::Ip(a) if verdict.released.contains(a)));
-        for vip in &verdict.vips {
-            if !service.addresses().any(|held| held == vip.address) {
-                service.ingress.push(IngressAddress::Ip(vip.address));
-            }
-        }
-        if verdict.no_longer_ours {
-            (service.record, service.conditions, service.has_openelb_finalizer) = Default::default();
-        } else if verdict.ours.is_ok() {
-            service = with_reason(service, verdict.reason().name(), 1);
-            if !verdict.is_assigned(&entry.service) {
-                service.conditions[0].status = ConditionStatus::False;
-            }
-            service.record.addresses = verdict.record(&entry.service).addresses;
-            service.has_openelb_finalizer = false;
-        }
-        after.services.insert(service.id.clone(), Arc::new(service));
-    }
-    after
 }
 
 fn ours(snapshot: &Snapshot, service: &Service) -> bool {

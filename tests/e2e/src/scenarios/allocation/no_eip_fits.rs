@@ -30,7 +30,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ensure!(vip == ns.vip(0), "first got {vip}");
     ns.service("second").await?;
     let message = format!(
-        "no free address: 1 of 1 in use in Eip {eip}; expand spec.address, or delete a Service that has one of the addresses"
+        "no free address: 1 of 1 in use in Eip {eip}; expand spec.address, or free an address by deleting its Services"
     );
     pending(ns, "second", "NoFreeAddress", &message).await?;
     ns.kubectl(&["delete", "service", "first"]).await?;
@@ -40,7 +40,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let requested = ns.vip(4);
     ns.apply(&manifests::service("third", eip, &format!("loadBalancerIP: {requested}"))).await?;
     let message = format!(
-        "the requested address {requested} is not in Eip {eip}; request an address from this Eip, or name another Eip in annotation {WANTED_EIP}"
+        "the requested address {requested} is not in Eip {eip}; request an address from this Eip, or name an Eip that has the address in annotation {WANTED_EIP}"
     );
     pending(ns, "third", "RequestedAddressNotInEip", &message).await?;
     ns.eip_shows(eip, &[(vip, "second")]).await.map(drop)

@@ -54,7 +54,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         second.clone(),
         third.clone(),
         twin.clone().waits("AddressTaken", &[CLUSTER, by_first, "80/TCP"]),
-        local.clone().waits("AddressTaken", &[CLUSTER, HIDDEN, "one namespace"]),
+        local.clone().waits("AddressTaken", &[CLUSTER, HIDDEN, "Cluster for both"]),
         asks("neighbor", NAMESPACE, "TCP", 443).has(NAMESPACE, "Shared", &["shared-addresses/namesake"]),
         asks("other-namespace", NAMESPACE, "TCP", 443)
             .in_namespace("other")

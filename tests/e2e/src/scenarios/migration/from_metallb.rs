@@ -174,7 +174,7 @@ async fn finish_rollback(guide: &Guide<'_>) -> Result<()> {
 
 /// ironlb answers only for a Service with its class, and gives no address to one without a class.
 async fn beside_metallb(ns: &TestNamespace<'_>) -> Result<()> {
-    let texts = ["spec.loadBalancerClass: ironlb.io/ironlb", "--lb-class"];
+    let texts = ["spec.loadBalancerClass: ironlb.io/ironlb", "to replace MetalLB"];
     let by_class = row("by-class").opt_in("").with("loadBalancerClass", json!("ironlb.io/ironlb"));
     let rows = [by_class.gets("192.168.0.41"), row("late").opt_in("").waits("OtherLoadBalancer", &texts)];
     row::apply_and_check(ns, &rows).await?;

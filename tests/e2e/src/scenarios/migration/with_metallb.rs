@@ -35,7 +35,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
     // The controller checks every 30 s. A waiting Service shows when it has found MetalLB.
     site.apply(&metallb(NAMESPACE, &[]).to_string()).await?;
-    let texts = ["MetalLB (DaemonSet kube-system/", "spec.loadBalancerClass: ironlb.io/ironlb", "--lb-class"];
+    let texts = ["MetalLB (DaemonSet kube-system/", "spec.loadBalancerClass: ironlb.io/ironlb", "to replace MetalLB"];
     row::check(ns, &[waiting.waits("OtherLoadBalancer", &texts)]).await?;
     let late = served("late").requests(&second);
     let by_class = served("by-class").opt_in("").with("loadBalancerClass", json!("ironlb.io/ironlb"));

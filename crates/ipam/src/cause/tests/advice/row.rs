@@ -1,0 +1,150 @@
+//! A situation with the fixes of its message, and what must hold for each fix.
+
+use std::net::IpAddr;
+
+use ironlb_model::{IpFamily, Service, Snapshot};
+
+use super::cluster::{Cluster, s};
+use crate::testing::*;
+
+/// A clause that begins with one of these words is advice.
+const VERBS: &str = "accept add allow ask change copy correct create delete exclude expand extend follow free give hand \
+    limit list make move name put raise recreate release remove request restart run set share start stop to \
+    uninstall use wait";
+
+pub(super) struct Row {
+    name: &'static str,
+    cluster: Cluster,
+    fixes: Vec<Fix>,
+}
+
+struct Fix {
+    words: &'static str,
+    /// True if the words are in the table of reasons, not in the message.
+    is_in_table: bool,
+    /// `None` if the fix is outside of what a plan decides.
+    change: Option<fn(&mut Cluster)>,
+    gets: Vec<IpAddr>,
+    /// An address that a Service loses, and the words that say so.
+    loses: Vec<(IpAddr, &'static str)>,
+}
+
+pub(super) fn row(name: &'static str, cluster: Cluster) -> Row {
+    Row { name, cluster, fixes: Vec::new() }
+}
+
+impl Row {
+    /// The next fix of the message, and all addresses of `n/s` after it.
+    pub(super) fn fix(mut self, words: &'static str, change: fn(&mut Cluster), gets: &[&str]) -> Self {
+        self.fixes.push(Fix { words, is_in_table: false, change: Some(change), gets: ips(gets), loses: Vec::new() });
+        self
+    }
+
+    /// A fix that only the table of reasons has.
+    pub(super) fn fix_in_table(self, words: &'static str, change: fn(&mut Cluster), gets: &[&str]) -> Self {
+        let mut row = self.fix(words, change, gets);
+        row.fixes.last_mut().unwrap().is_in_table = true;
+        row
+    }
+
+    /// The next fix of the message, after which ironlb no longer runs.
+    pub(super) fn fix_without_ironlb(mut self, words: &'static str) -> Self {
+        self.fixes.push(Fix { words, is_in_table: false, change: None, gets: Vec::new(), loses: Vec::new() });
+        self
+    }
+
+    /// The last fix takes this address from a Service, and the message says so with these words.
+    pub(super) fn loses(mut self, address: &str, words: &'static str) -> Self {
+        self.fixes.last_mut().unwrap().loses.push((ip(address), words));
+        self
+    }
+
+    /// What is wrong with the advice. `cause` is the name of the variant that the situation must produce.
+    pub(super) fn problems(&self, cause: &str) -> Vec<String> {
+        let verdict = self.cluster.verdict();
+        let message = self.cluster.message();
+        let mut problems = Vec::new();
+        if !verdict.unmet.iter().chain(&verdict.notes).any(|one| variant(one) == cause) {
+            problems.push("the situation has another cause".to_owned());
+        }
+        problems.extend(self.check_words(&message).err());
+        for (position, fix) in self.fixes.iter().enumerate() {
+            let result = self.follow(fix, position == 0, cause);
+            problems.extend(result.err().map(|problem| format!("after \"{}\", {problem}", fix.words)));
+        }
+        problems.iter().map(|problem| format!("{cause}, {}: {problem}\n    message: {message}", self.name)).collect()
+    }
+
+    /// The message begins with the cause, has the fixes in their order, and has no other advice.
+    fn check_words(&self, message: &str) -> Result<(), String> {
+        let (in_table, in_message): (Vec<&Fix>, Vec<&Fix>) = self.fixes.iter().partition(|fix| fix.is_in_table);
+        check(matches!(in_message.len(), 1 | 2), || format!("the message has {} fixes", in_message.len()))?;
+        for Fix { words, .. } in in_table {
+            check(self.cluster.verdict().reason().fix().contains(words), || format!("the table lacks \"{words}\""))?;
+        }
+
+        let mut unread = message;
+        let mut between = Vec::new();
+        for Fix { words, loses, .. } in in_message {
+            let (before, after) = unread.split_once(words).ok_or(format!("the message lacks \"{words}\""))?;
+            check(loses.iter().all(|(_, warning)| words.contains(warning)), || "a loss has no warning".to_owned())?;
+            between.push(before);
+            unread = after;
+        }
+        check(between[0].contains("; "), || "the message does not begin with the cause".to_owned())?;
+
+        for clause in between.into_iter().chain([unread]).flat_map(|text| text.split([';', ','])) {
+            let first = clause.split_whitespace().find(|word| !["or", "and", "then", "else"].contains(word));
+            let is_advice = VERBS.split_whitespace().any(|verb| Some(verb) == first);
+            check(!is_advice, || format!("no fix of the row follows \"{}\"", clause.trim()))?;
+        }
+        Ok(())
+    }
+
+    fn follow(&self, fix: &Fix, is_first: bool, cause: &str) -> Result<(), String> {
+        let Some(change) = fix.change else { return Ok(()) };
+        let mut before = self.cluster.clone();
+        before.forget_history();
+        let after = before.clone().then(change);
+
+        let verdict = after.verdict();
+        let remains = !verdict.unmet.is_empty() || verdict.notes.iter().any(|note| variant(note) == cause);
+        check(!remains, || format!("the Service shows: {}", after.message()))?;
+        let mut addresses: Vec<IpAddr> = after.service().addresses().collect();
+        addresses.sort_unstable();
+        check(addresses == fix.gets, || format!("the Service has {addresses:?}"))?;
+
+        for (id, address) in after.lost() {
+            let is_expected = fix.loses.iter().any(|(lost, _)| *lost == address)
+                || (id == s().id && has_asked_to_leave(&before, address));
+            check(is_expected, || format!("{id} loses {address}"))?;
+        }
+        let widens = is_first && widens_access(&before.snapshot, &after.snapshot);
+        check(!widens, || "the first fix has widened access".to_owned())
+    }
+}
+
+/// True if `n/s` has requested another address or Eip in place of this address, and was refused.
+fn has_asked_to_leave(cluster: &Cluster, address: IpAddr) -> bool {
+    let verdict = cluster.verdict();
+    let replaces = |requested: &IpAddr| *requested != address && IpFamily::of(*requested) == IpFamily::of(address);
+    !verdict.unmet.is_empty()
+        && (verdict.outdated.contains(&address) || cluster.service().requested.iter().any(replaces))
+}
+
+/// True if a limit of an Eip has changed, a Service has a new sharing key, or an allowlist has got a `/0`.
+fn widens_access(before: &Snapshot, after: &Snapshot) -> bool {
+    let changes_limit = before.eips.values().any(|old| {
+        let new = &after.eips[&old.name];
+        (old.sharing, old.enforce_selectors, old.addresses_per_namespace)
+            != (new.sharing, new.enforce_selectors, new.addresses_per_namespace)
+            || (&old.namespaces, &old.namespace_selector) != (&new.namespaces, &new.namespace_selector)
+            || (&old.service_selector, &old.reservations) != (&new.service_selector, &new.reservations)
+            || old.node_addresses != new.node_addresses
+    });
+    let opens = |old: &Service, new: &Service| {
+        old.sharing_key() != new.sharing_key()
+            || IpFamily::ALL.into_iter().any(|family| new.admits_all_clients(family) && !old.admits_all_clients(family))
+    };
+    changes_limit || before.services.values().any(|old| after.services.get(&old.id).is_some_and(|new| opens(old, new)))
+}
