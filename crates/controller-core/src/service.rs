@@ -172,12 +172,17 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection, anno
         events.push(event(service, EventType::Warning, Reason::QuotaExceeded, message));
     }
 
-    if let Some(assigned) = changed_condition(service, wanted, ADDRESS_ASSIGNED) {
+    if changed_condition(service, wanted, ADDRESS_ASSIGNED).is_some() {
         // The message also suggests an address, which changes with other Services. That is no news about this one.
         let shown = service.condition(ADDRESS_ASSIGNED).map_or("", |shown| &shown.message);
         let is_news = |cause: &RefusalCause| !shown.contains(&cause.message(service));
-        if verdict.unmet.iter().any(is_news) {
-            events.push(event(service, EventType::Warning, verdict.reason(), assigned.message.clone()));
+        // An Event has one cause with its fixes. If one family gets its address, the cause of the other is next.
+        let gets_address = verdict.vips.iter().any(|vip| vip.is_new && !vip.is_restored);
+        if let Some(cause) = verdict.unmet.iter().find(|cause| gets_address || is_news(cause)) {
+            let advice = verdict.advice.as_ref().map(|advice| format!("; {advice}")).unwrap_or_default();
+            // This constructor escapes the text of a tenant, and cuts a long message.
+            let refusal = condition(ADDRESS_ASSIGNED, ConditionStatus::False, "", cause.message(service) + &advice);
+            events.push(event(service, EventType::Warning, cause.reason(), refusal.message));
         }
         for cause in verdict.notes.iter().filter(|cause| needs_warning(cause) && is_news(cause)) {
             events.push(event(service, EventType::Warning, cause.reason(), cause.message(service)));

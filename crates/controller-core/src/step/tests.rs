@@ -8,6 +8,7 @@ mod hidden;
 mod lagging;
 mod new_eips;
 mod node_addresses;
+mod refusals;
 mod replaced;
 mod restore;
 mod settings;
