@@ -313,7 +313,7 @@ async fn new_external_ip_is_refused_only_if_an_eip_has_given_it_solely_to_other_
         ("hold", "new", &["192.0.2.2"]),
     ] {
         let message = apply(namespace, name, entries).await.with_context(|| format!("{entries:?} is accepted"))?;
-        ensure!(message.contains("externalIPsPolicy.namespaces"), "{entries:?}: {message}");
+        ensure!(message.contains("annotation ironlb.io/addresses"), "{entries:?}: {message}");
     }
     // Newer API servers reject these spellings themselves.
     for entry in ["192.000.02.010", "::ffff:192.0.2.10", "0:0::FFFF:c000:20a", "2001:db8::0000a"] {
