@@ -16,8 +16,7 @@ use crate::condition::{check_fields, condition, issue_conditions, ready};
 use crate::text::{MAX_NAMED, counted, named};
 
 /// The error of each session in an expired report.
-const EXPIRED: &str =
-    "its speaker has exited or cannot reach the API server; if the node should not run a speaker, delete its Speaker";
+const EXPIRED: &str = "its speaker has exited or cannot reach the API server; if you have removed the speaker from the node, delete its Speaker";
 
 pub(crate) const NO_CONF: &str = "there is no BgpConf named default with an AS number";
 const NOT_REPORTED: &str = "no selected node has reported a session yet";

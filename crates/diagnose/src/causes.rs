@@ -152,7 +152,7 @@ impl<'a> Causes<'a> {
             let (peer, reason) = allowed.find(|(_, reason)| **reason == Reason::DuplicateNeighbor)?;
             let message = format!(
                 "{node}: {reason}: BgpPeer {peer} is ignored, because another BgpPeer has the same neighbor; \
-                 change their spec.nodeSelector"
+                 change its spec.nodeSelector"
             );
             Some((Reason::NoBgpPeer, message))
         })

@@ -257,21 +257,26 @@ impl RefusalCause {
         }
     }
 
-    /// The Service that the message does not name. Show it only to users who may read all namespaces.
+    /// The Service that the message does not name, and the port that both use. Show them only to users who may read all
+    /// namespaces.
     #[must_use]
-    pub fn unnamed(&self) -> Option<&ServiceId> {
-        match self {
-            Self::RequestTaken { by: other, .. }
-            | Self::RequestsSwapped { by: other, .. }
+    pub fn unnamed(&self) -> Option<(&ServiceId, Option<Port>)> {
+        let (other, port) = match self {
+            Self::RequestTaken { by: other, port, .. } | Self::SharedClash { with: other, port, .. } => (other, *port),
+            Self::RequestsSwapped { by: other, .. }
             | Self::SharingForbidden { by: other, .. }
             | Self::SharingNotRequested { by: other, .. }
             | Self::SharingWouldMoveOwner { by: other, .. }
             | Self::VipInExternalIps { by: other, .. }
             | Self::ExternalIpTaken { by: other, .. }
-            | Self::SharedClash { with: other, .. }
-            | Self::SharedByOlderRule { with: other, .. } => (!other.is_named).then_some(&other.id),
-            _ => None,
-        }
+            | Self::SharedByOlderRule { with: other, .. } => (other, None),
+            Self::SecondFamilyMissing { because, .. } => return because.unnamed(),
+            Self::EipFull { not_shared: Some(why), .. } if let NotShared::Refused(cause) = why.as_ref() => {
+                return cause.unnamed();
+            }
+            _ => return None,
+        };
+        (!other.is_named).then_some((&other.id, port))
     }
 }
 

@@ -57,17 +57,18 @@ impl Product {
         if self == Self::ServiceLb {
             // ServiceLB ignores the class when it updates a status (`updateStatus` in k3s,
             // pkg/cloudprovider/servicelb.go).
-            return format!("{limit}, because ServiceLB overwrites the address of every Service");
-        }
-        let recreate = format!("recreate ironlb's Services with spec.loadBalancerClass: {class}");
-        if self == Self::MetalLb {
-            // A plain removal of MetalLB clears the address of every Service.
             return format!(
-                "to replace {name}, follow docs/migration-from-metallb.md; to run both, {recreate}, or limit {name} to a \
-                 class: {limit}"
+                "{limit}, because ServiceLB overwrites the address of every Service (this ends all its addresses, so \
+                 first read docs/migration-from-others.md)"
             );
         }
-        format!("{recreate}, or remove {name}, or limit {name} to a class: {limit}")
+        let recreate = format!("recreate ironlb's Services with spec.loadBalancerClass: {class}");
+        // A plain removal ends the addresses of the other load balancer.
+        let guide = if self == Self::MetalLb { "migration-from-metallb" } else { "migration-from-others" };
+        format!(
+            "to replace {name}, follow docs/{guide}.md; to run both, {recreate}, or, if no Service without a class \
+             needs {name}, limit it to a class: {limit}"
+        )
     }
 }
 

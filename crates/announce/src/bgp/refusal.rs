@@ -50,8 +50,8 @@ impl fmt::Display for NoSession {
             Self::SameNeighbor { peer } => {
                 write!(
                     f,
-                    "BgpPeer {peer} already uses this neighbor; delete one of the two BgpPeers, or make them select \
-                     different nodes"
+                    "BgpPeer {peer} already uses this neighbor; change spec.nodeSelector of this BgpPeer, so that it \
+                     no longer selects this node"
                 )
             }
             Self::NoCommonFamily { families } => {

@@ -327,7 +327,22 @@ fn the_holder_in_another_namespace_is_named_here() {
     let holder = service("elsewhere", "holder", "", "", HELD);
     let requesting = web("", ", loadBalancerIP: 10.0.0.1", "");
     let text = page(&objects(&[requesting, holder, eip("pool", "10.0.0.0/24", "")]));
-    assert!(text.contains("(that is Service elsewhere/holder)"), "{text}");
+    assert!(text.contains("(the other Service is elsewhere/holder)"), "{text}");
+}
+
+#[test]
+fn port_of_a_clash_with_another_namespace_is_named_only_here() {
+    let holder = service("elsewhere", "holder", ", ironlb.io/sharing-key: k", "", HELD);
+    for (spec, status) in [(", loadBalancerIP: 10.0.0.1", ""), ("", ""), ("", HELD)] {
+        let clashing = web(", ironlb.io/sharing-key: k", spec, status);
+        let cluster = objects(&[clashing, holder.clone(), eip("pool", "10.0.0.1", ", sharing: Cluster")]);
+
+        let text = page(&cluster);
+
+        assert!(text.contains("(the other Service is elsewhere/holder, and both use port 80/TCP)"), "{text}");
+        let conditions = explain(&cluster, &ServiceId::new("shop", "web")).unwrap().conditions;
+        assert!(conditions.iter().all(|condition| !condition.message.contains("80/TCP")), "{conditions:?}");
+    }
 }
 
 #[test]

@@ -243,6 +243,10 @@ pub(crate) fn list<T: ToString>(things: &[T]) -> String {
 /// A reason with the Service that its message does not name. The user has read that Service, or it would not be in the
 /// snapshot.
 pub(super) fn with_names(reason: &RefusalCause, service: &Service) -> String {
-    let unnamed = reason.unnamed().map(|other| format!(" (that is Service {other})")).unwrap_or_default();
+    let unnamed = match reason.unnamed() {
+        Some((other, Some(port))) => format!(" (the other Service is {other}, and both use port {port})"),
+        Some((other, None)) => format!(" (the other Service is {other})"),
+        None => String::new(),
+    };
     format!("{}: {}{unnamed}", reason.reason(), reason.message(service))
 }

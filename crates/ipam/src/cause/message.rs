@@ -285,8 +285,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::OtherLoadBalancer { other, class } if other.product == Product::ServiceLb => write!(
                 f,
-                "{other} serves this Service as well, so ironlb does not assign it a new address; {} (this ends all \
-                 its addresses, so first read docs/migration-from-others.md)",
+                "{other} serves this Service as well, so ironlb does not assign it a new address; {}",
                 other.product.fix(class)
             ),
             Self::OtherLoadBalancer { other, class } => write!(

@@ -208,7 +208,7 @@ fn no_message_has_details_of_services_in_another_namespace() {
         // `unnamed` has the name for users who may read the whole cluster.
         let names_it = to_own.to_string().contains("Service shop/web");
         assert_eq!(to_own.unnamed(), None, "{text}");
-        assert_eq!(to_other_tenant.unnamed(), names_it.then_some(&web), "{text}");
+        assert_eq!(to_other_tenant.unnamed().map(|(other, _)| other), names_it.then_some(&web), "{text}");
     }
 }
 

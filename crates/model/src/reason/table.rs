@@ -538,9 +538,8 @@ reasons! {
             "layer2.md#switches-that-answer-or-filter-arp";
         NoFailover: Warning, "The Eip selects several nodes, but only one of them has the interface for its addresses. \
              If that node fails, no other node takes over.",
-            "If the nodes are on the subnet of the addresses, remove `spec.interface` from the Eip, so that each node \
-             chooses its interface by subnet. Otherwise, annotate the other nodes as the message says. If one node is \
-             enough, select only that node in `spec.nodeSelector`.",
+            "Follow the message, or connect another node to that network. If one node is enough, select only that node \
+             in `spec.nodeSelector` of the Eip.",
             "eip.md#the-network-interface";
         RebalanceSuggested: Warning, "An address is not on its preferred node, or its node has the label \
              `node.kubernetes.io/exclude-from-external-load-balancers`, or one node answers for far more addresses \
