@@ -20,8 +20,9 @@ pub(crate) struct VipCandidates {
     pub(crate) nodes: NodeSet,
     /// All candidates, best first.
     pub(crate) tiers: Rc<[NodeSet]>,
-    /// The node that claims the vip, if that node still may announce the vip.
-    pub(crate) owner: Option<usize>,
+    /// The node that gets the vip without an election: the one that `ironlb rebalance` has chosen, or else the owner.
+    /// Either must be in `nodes`.
+    pub(crate) fixed_owner: Option<usize>,
 }
 
 /// All vips with the same candidates of the best preference.
@@ -50,10 +51,10 @@ impl LoadGroup {
     fn assign(&mut self, vip: IpAddr, candidates: &Candidates<'_>) -> Option<usize> {
         let bound = self.bound();
         let is_below_bound = |n| self.load.get(&n).is_none_or(|load| *load < bound);
-        let winner = highest_scoring(vip, self.nodes.iter(), candidates, is_below_bound)
+        let elected = highest_scoring(vip, self.nodes.iter(), candidates, is_below_bound)
             .or_else(|| highest_scoring(vip, self.nodes.iter(), candidates, |_| true))?;
-        self.add_load(winner);
-        Some(winner)
+        self.add_load(elected);
+        Some(elected)
     }
 }
 
@@ -64,7 +65,7 @@ pub(crate) fn elect(vips: &[VipCandidates], candidates: &Candidates<'_>) -> Vec<
 
     let mut elected = Vec::with_capacity(vips.len());
     for (vip, group) in vips.iter().zip(group_of_each_vip) {
-        elected.push(match vip.owner {
+        elected.push(match vip.fixed_owner {
             Some(owner) => Some(owner),
             None => groups[group].assign(vip.vip, candidates),
         });
@@ -86,7 +87,7 @@ fn group_by_best_nodes(vips: &[VipCandidates]) -> (Vec<LoadGroup>, Vec<usize>) {
         }
 
         groups[index].vips += 1;
-        if let Some(owner) = vip.owner {
+        if let Some(owner) = vip.fixed_owner {
             groups[index].add_load(owner);
         }
         group_of_each_vip.push(index);

@@ -162,12 +162,12 @@ fn identity_hash(service: &Service) -> u64 {
 
 impl Vip<'_> {
     /// An endpoint on an unknown node counts. All nodes are known while a node is unhealthy.
-    fn has_endpoint_besides(&self, is_on: impl Fn(&NodeName) -> bool) -> bool {
+    fn has_endpoint_besides(&self, is_ignored: impl Fn(&NodeName) -> bool) -> bool {
         let family = IpFamily::of(self.address);
         let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
         self.holders.is_served_without_endpoints
             || all.any(|reduced| match reduced.on_nodes() {
-                Some(endpoints) => endpoints.any_usable_besides(family, &is_on),
+                Some(endpoints) => endpoints.any_usable_besides(family, &is_ignored),
                 None => reduced.any_usable(family),
             })
     }

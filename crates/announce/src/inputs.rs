@@ -76,14 +76,14 @@ pub fn without_pod_interfaces<'a>(
         });
     }
 
-    let is_read = |nic: &Interface| has_address(nic) || in_use.iter().any(|name| nic.is_called(name));
+    let is_needed = |nic: &Interface| has_address(nic) || in_use.iter().any(|name| nic.is_called(name));
     let mut kept = Interfaces::default();
     for nic in all.by_name.values() {
         // Open vSwitch has the pods as ports of an interface that is no bridge, and has no address.
         let controller = nic.controller.as_ref().and_then(|name| all.by_name.get(name));
-        let is_port_of_bond = controller.is_some_and(|controller| !controller.bridge && is_read(controller));
+        let is_port_of_bond = controller.is_some_and(|controller| !controller.bridge && is_needed(controller));
         let shows_proxy = OTHER_PROXIES.iter().any(|(_, name)| nic.name.as_str() == *name);
-        if !nic.veth || is_read(nic) || is_port_of_bond || shows_proxy {
+        if !nic.veth || is_needed(nic) || is_port_of_bond || shows_proxy {
             kept.by_name.insert(nic.name.clone(), nic.clone());
         }
     }

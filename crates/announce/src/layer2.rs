@@ -68,14 +68,14 @@ pub(crate) fn decide(
         vips.iter().filter(|vip| vip.in_layer2()).map(|vip| round.find_eligible_nodes(vip)).unzip();
 
     // One election covers all vips, because it balances their number on the nodes.
-    let winners = elect(&elections, candidates);
-    for ((election, standing), winner) in elections.iter().zip(standings).zip(winners) {
+    let all_elected = elect(&elections, candidates);
+    for ((election, standing), elected) in elections.iter().zip(standings).zip(all_elected) {
         let interface = round.judge.interface(standing.vip);
         if let Some(interface) = interface {
             round.record_interface(&standing, interface);
         }
-        round.add_candidacy(&standing, election, winner, interface);
-        round.own_or_withhold(standing, winner, interface);
+        round.add_candidacy(&standing, election, elected, interface);
+        round.own_or_withhold(standing, elected, interface);
     }
     Layer2Decision { elections, ..round.decision }
 }
@@ -84,10 +84,10 @@ pub(crate) fn decide(
 struct Standing<'a> {
     vip: &'a Vip<'a>,
     /// Why this node may not announce the vip.
-    refusal: Option<WithholdCause>,
+    why_withheld: Option<WithholdCause>,
     is_kept_despite_drain: bool,
     /// If no node passes all rules: the nodes that pass the most. One of them reports its cause.
-    nearest: Option<NodeSet>,
+    passing_most_rules: Option<NodeSet>,
     /// Set if this node claims the vip when no better node does.
     last_resort: Option<Candidacy>,
     /// True if this node owns the vip, and no node has a route to the `can_reach` target any more. Clients on the LAN
@@ -130,9 +130,9 @@ impl<'a> Round<'a> {
     fn find_eligible_nodes(&mut self, vip: &'a Vip<'a>) -> (VipCandidates, Standing<'a>) {
         let mut standing = Standing {
             vip,
-            refusal: None,
+            why_withheld: None,
             is_kept_despite_drain: false,
-            nearest: None,
+            passing_most_rules: None,
             last_resort: None,
             is_kept_without_route: false,
         };
@@ -140,30 +140,30 @@ impl<'a> Round<'a> {
             Ok(judgment) => judgment,
             // All nodes have this cause.
             Err(cause) => {
-                standing.refusal = Some(cause);
+                standing.why_withheld = Some(cause);
                 let nodes = self.candidates.index.none();
                 let tiers = Rc::clone(&self.candidates.tiers);
-                return (VipCandidates { vip: vip.address, nodes, tiers, owner: None }, standing);
+                return (VipCandidates { vip: vip.address, nodes, tiers, fixed_owner: None }, standing);
             }
         };
 
-        standing.refusal = judgment.why_withheld();
+        standing.why_withheld = judgment.why_withheld();
         if judgment.nodes.is_empty() {
-            standing.nearest = Some(judgment.nodes_passing_most_rules());
+            standing.passing_most_rules = Some(judgment.nodes_passing_most_rules());
             standing.is_kept_without_route = self.view.owners.get(&vip.address) == Some(&self.view.node)
-                && matches!(standing.refusal, Some(WithholdCause::CannotReach { .. }));
+                && matches!(standing.why_withheld, Some(WithholdCause::CannotReach { .. }));
         }
-        standing.last_resort = last_resort_candidacy(vip, judgment.last_rank, self.view);
-        if judgment.last_rank.is_some() {
+        standing.last_resort = last_resort_candidacy(vip, judgment.last_resort_rank, self.view);
+        if judgment.last_resort_rank.is_some() {
             self.decision.last_resort.insert(vip.address);
         }
 
         // The node that `ironlb rebalance` has chosen takes precedence over the present owner.
         let taker = self.takers.get(&vip.address).copied().filter(|taker| judgment.nodes.contains(*taker));
-        let owner = taker.or(judgment.owner);
+        let fixed_owner = taker.or(judgment.owner);
         let tiers = judgment.tiers();
         standing.is_kept_despite_drain = judgment.is_kept_despite_drain;
-        (VipCandidates { vip: vip.address, nodes: judgment.nodes, tiers, owner }, standing)
+        (VipCandidates { vip: vip.address, nodes: judgment.nodes, tiers, fixed_owner }, standing)
     }
 
     /// Records the interface on which this node would answer for the vip, and an address conflict there.
@@ -175,7 +175,7 @@ impl<'a> Round<'a> {
         if standing.vip.address.is_ipv4() && !self.decision.ipv4_interfaces.contains(interface) {
             self.decision.ipv4_interfaces.insert(interface.clone());
         }
-        if matches!(standing.refusal, Some(WithholdCause::InConflict { .. })) {
+        if matches!(standing.why_withheld, Some(WithholdCause::InConflict { .. })) {
             self.decision.in_conflict.entry(interface.clone()).or_default().insert(standing.vip.address);
         }
     }
@@ -185,15 +185,15 @@ impl<'a> Round<'a> {
         &mut self,
         standing: &Standing<'_>,
         election: &VipCandidates,
-        winner: Option<usize>,
+        elected: Option<usize>,
         mut interface: Option<&'a InterfaceName>,
     ) {
         let vip = standing.vip;
-        let elected = winner.and_then(|winner| candidacy(election, winner, self.view, self.candidates));
+        let of_election = elected.and_then(|elected| candidacy(election, elected, self.view, self.candidates));
         let offer = standing.is_kept_without_route.then_some(Candidacy::HandsOver);
-        let Some(candidacy) = elected.or(offer).or(standing.last_resort) else { return };
-        let may_winner_be_late = self.memory.takeover.ends_at().is_some() && winner != self.candidates.own;
-        if may_winner_be_late && candidacy != Candidacy::HandsOver {
+        let Some(candidacy) = of_election.or(offer).or(standing.last_resort) else { return };
+        let may_elected_be_late = self.memory.takeover.ends_at().is_some() && elected != self.candidates.own;
+        if may_elected_be_late && candidacy != Candidacy::HandsOver {
             return;
         }
         if vip.is_new {
@@ -214,15 +214,21 @@ impl<'a> Round<'a> {
     }
 
     /// Records the vip as owned or withheld, and the cause if this node must report it.
-    fn own_or_withhold(&mut self, standing: Standing<'_>, winner: Option<usize>, interface: Option<&InterfaceName>) {
-        let Standing { vip, refusal, is_kept_despite_drain, nearest, is_kept_without_route, .. } = standing;
-        let is_elected = winner.is_some() && winner == self.candidates.own;
+    fn own_or_withhold(&mut self, standing: Standing<'_>, elected: Option<usize>, interface: Option<&InterfaceName>) {
+        let Standing { vip, why_withheld, is_kept_despite_drain, passing_most_rules, is_kept_without_route, .. } =
+            standing;
+        let is_elected = elected.is_some() && elected == self.candidates.own;
 
-        // One node reports on each vip: the winner, or else one of the nodes that pass the most rules.
-        let is_reporter = if winner.is_some() {
+        // One node reports on each vip: the elected node, or else one of the nodes that pass the most rules.
+        let is_reporter = if elected.is_some() {
             is_elected
         } else {
-            reports_for(nearest.as_ref().unwrap_or(&self.candidates.index.all), vip.address, self.candidates, self.view)
+            reports_for(
+                passing_most_rules.as_ref().unwrap_or(&self.candidates.index.all),
+                vip.address,
+                self.candidates,
+                self.view,
+            )
         };
         if is_reporter {
             for &(service, older, port) in &vip.holders.clashes {
@@ -231,8 +237,10 @@ impl<'a> Round<'a> {
             }
         }
 
-        // An owner answers until the winner has claimed the vip.
-        if is_elected || is_kept_without_route || (winner.is_some() && self.memory.answering.contains_key(&vip.address))
+        // An owner answers until the elected node has claimed the vip.
+        if is_elected
+            || is_kept_without_route
+            || (elected.is_some() && self.memory.answering.contains_key(&vip.address))
         {
             let causes = without_pod_on(&self.view.node, vip, is_elected);
             self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));
@@ -247,7 +255,7 @@ impl<'a> Round<'a> {
             };
             self.decision.owned.insert(vip.address, spec);
             if vip.holders.may_need_different_nodes() {
-                let own = NodeSet::filtered(self.candidates.nodes.len(), |node| Some(node) == winner);
+                let own = NodeSet::filtered(self.candidates.nodes.len(), |node| Some(node) == elected);
                 let causes = unserved(self.candidates, vip, &own);
                 self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));
             }
@@ -259,7 +267,8 @@ impl<'a> Round<'a> {
         // Other nodes also report a problem that the owner cannot report itself. An owner without a route reports that
         // no failover is left.
         let must_report = is_reporter || is_kept_without_route || owner_problem.is_some();
-        let cause = owner_problem.or(refusal).unwrap_or_else(|| reason_of_other_owner(self.candidates, winner, owner));
+        let cause =
+            owner_problem.or(why_withheld).unwrap_or_else(|| cause_of_other_owner(self.candidates, elected, owner));
         if must_report {
             self.decision.to_report.push((vip.address, cause.clone()));
         }
@@ -308,32 +317,37 @@ fn last_resort_candidacy(vip: &Vip<'_>, rank: Option<usize>, view: &LocalView) -
 
 /// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the
 /// vip.
-fn candidacy(vip: &VipCandidates, elected: usize, view: &LocalView, candidates: &Candidates<'_>) -> Option<Candidacy> {
-    let claimant = view.owners.get(&vip.vip);
-    // A claimant that may no longer announce the vip must hand it over, so the other nodes stay candidates.
-    let may_claimant_keep_vip = vip.owner.is_some();
+fn candidacy(
+    election: &VipCandidates,
+    elected: usize,
+    view: &LocalView,
+    candidates: &Candidates<'_>,
+) -> Option<Candidacy> {
+    let owner = view.owners.get(&election.vip);
+    // An owner that may no longer announce the vip must hand it over, so the other nodes stay candidates.
+    let has_fixed_owner = election.fixed_owner.is_some();
     let rank = if candidates.own == Some(elected) {
         0
-    } else if claimant == Some(&view.node) {
+    } else if owner == Some(&view.node) {
         return Some(Candidacy::HandsOver);
-    } else if may_claimant_keep_vip {
+    } else if has_fixed_owner {
         return None;
     } else {
-        let own = candidates.own.filter(|own| vip.nodes.contains(*own))?;
-        rank(vip, own, elected, candidates)
+        let own = candidates.own.filter(|own| election.nodes.contains(*own))?;
+        rank(election, own, elected, candidates)
     };
 
-    let replaces = claimant.is_some_and(|claimant| health::may_replace(view, claimant));
+    let replaces = owner.is_some_and(|owner| health::may_replace(view, owner));
     Some(if replaces { Candidacy::Replaces { rank } } else { Candidacy::Candidate { rank } })
 }
 
 /// The reason if another node owns the vip or is elected to own it.
-fn reason_of_other_owner(
+fn cause_of_other_owner(
     candidates: &Candidates<'_>,
-    winner: Option<usize>,
+    elected: Option<usize>,
     owner: Option<&NodeName>,
 ) -> WithholdCause {
-    match winner.and_then(|n| candidates.nodes.get(n)).map(|c| c.name) {
+    match elected.and_then(|n| candidates.nodes.get(n)).map(|c| c.name) {
         Some(node) if Some(node) == owner => WithholdCause::OwnedElsewhere { node: node.clone() },
         Some(node) => WithholdCause::ElectedElsewhere { node: node.clone() },
         None => WithholdCause::SpeakerNotReady,

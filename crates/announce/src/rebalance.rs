@@ -90,7 +90,7 @@ fn group_by_best_nodes<'a>(
         let mut nodes = judgment.nodes.clone();
         // Without a subnet for the vip, the nodes may be on different LANs.
         if judgment.is_off_subnet {
-            nodes.intersect(&judgment.on_lan_of(owner));
+            nodes.intersect(&judgment.nodes_on_lan_of(owner));
         }
         let best = best_of(&nodes, &judgment.tiers());
 

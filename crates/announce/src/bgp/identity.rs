@@ -85,13 +85,13 @@ pub(super) fn fnv32(text: &str) -> u32 {
 pub(super) fn has_next_hop(family: IpFamily, peering: &Peering, node: Option<&Node>) -> bool {
     let of_connection = if peering.neighbor.is_ipv4() { IpFamily::V4 } else { IpFamily::V6 };
     let can_use_connection = family == IpFamily::V4 || family == of_connection;
-    if can_use_connection && (!peering.is_on(node) || address(node, of_connection).is_some()) {
+    if can_use_connection && (!peering.is_on(node) || next_hop_of(node, of_connection).is_some()) {
         return true;
     }
-    address(node, family).is_some()
+    next_hop_of(node, family).is_some()
 }
 
 /// See [`Node::next_hop`].
-pub(super) fn address(node: Option<&Node>, family: IpFamily) -> Option<IpAddr> {
+pub(super) fn next_hop_of(node: Option<&Node>, family: IpFamily) -> Option<IpAddr> {
     node?.next_hop(family)
 }

@@ -103,9 +103,9 @@ impl Evaluation {
             }
             RouteCondition::ExtCommunity(option, patterns) => {
                 let texts: BTreeSet<(u8, String)> =
-                    self.attributes.ext_communities.iter().filter_map(text_of).collect();
-                let matches = |(kind, pattern): &(u8, Pattern)| {
-                    texts.iter().any(|(other, text)| other == kind && pattern.is_match(text))
+                    self.attributes.ext_communities.iter().filter_map(subtype_and_text).collect();
+                let matches = |(subtype, pattern): &(u8, Pattern)| {
+                    texts.iter().any(|(other, text)| other == subtype && pattern.is_match(text))
                 };
                 option.holds(patterns, matches)
             }
@@ -184,7 +184,7 @@ fn patterns_match(option: MatchOption, patterns: &[Pattern], texts: &[String]) -
 
 /// The sub-type and the value of an extended community of two or four octets of AS number (RFC 4360, RFC 5668).
 /// As in GoBGP, conditions see only the transitive types.
-fn text_of(community: &[u8; 8]) -> Option<(u8, String)> {
+fn subtype_and_text(community: &[u8; 8]) -> Option<(u8, String)> {
     let [kind, subtype, a, b, c, d, e, f] = *community;
     match kind {
         0x00 => Some((subtype, format!("{}:{}", u16::from_be_bytes([a, b]), u32::from_be_bytes([c, d, e, f])))),

@@ -12,7 +12,7 @@ use ironlb_model::{
 };
 
 use super::advertised::VipRoute;
-use super::identity::{address, fnv32, has_next_hop};
+use super::identity::{fnv32, has_next_hop, next_hop_of};
 use super::sessions::SessionSpec;
 use super::{as_path, policy};
 use crate::BgpPlan;
@@ -61,7 +61,7 @@ impl LowPreference {
 /// A prefix by which one peer reaches a vip.
 pub(super) struct Destination<'a> {
     pub(super) prefix: Prefix,
-    vip: &'a VipRoute,
+    route: &'a VipRoute,
     /// The indexes of the Eip's advertisements that give this prefix to the peer.
     advertisements: ShortVec<usize>,
 }
@@ -70,31 +70,32 @@ impl Destination<'_> {
     /// Of the vips in an aggregate, the one with the lowest rank determines the paths. So the rollout of one Service
     /// does not lower the route of all, and the pods of a `Local` Service do not limit the next hops of the others.
     fn rank(&self) -> impl Ord + use<> {
-        let low = LowPreference::of(self.vip, NextHop::Own);
-        (low.map(|low| (Reverse(low.local_pref), low.prepend)), self.vip.is_local)
+        let low = LowPreference::of(self.route, NextHop::Own);
+        (low.map(|low| (Reverse(low.local_pref), low.prepend)), self.route.is_local)
     }
 
     /// A weight counts the pods of one vip on this node, so it fits neither an aggregate nor a path to another node.
     fn weight(&self, next_hop: NextHop) -> Option<u32> {
-        if next_hop == NextHop::Own && !is_subnet(&self.prefix) { self.vip.weight } else { None }
+        if next_hop == NextHop::Own && !is_subnet(&self.prefix) { self.route.weight } else { None }
     }
 }
 
 /// The prefixes that a peer gets for a vip, each once.
-pub(super) fn destinations<'a>(address: IpAddr, vip: &'a VipRoute, peer: &str) -> ShortVec<Destination<'a>> {
-    let for_peer = vip.eip.routes.advertisements.iter().enumerate().filter(|(_, one)| one.allows(peer));
+pub(super) fn destinations<'a>(vip: IpAddr, route: &'a VipRoute, peer: &str) -> ShortVec<Destination<'a>> {
+    let for_peer = route.eip.routes.advertisements.iter().enumerate().filter(|(_, one)| one.allows(peer));
     // Only some nodes can serve a `Local` vip, so a host route must steer its traffic.
-    let lacks_host_route = vip.is_local && for_peer.clone().all(|(_, one)| vip.eip.aggregate(one, address).is_some());
+    let replaces_aggregates =
+        route.is_local && for_peer.clone().all(|(_, one)| route.eip.aggregate(one, vip).is_some());
 
     let mut found: ShortVec<Destination<'a>> = ShortVec::new();
     for (index, advertisement) in for_peer {
-        let prefix = match vip.eip.aggregate(advertisement, address) {
-            Some(aggregate) if !lacks_host_route => aggregate,
-            _ => address.into(),
+        let prefix = match route.eip.aggregate(advertisement, vip) {
+            Some(aggregate) if !replaces_aggregates => aggregate,
+            _ => vip.into(),
         };
         match found.iter_mut().find(|earlier| earlier.prefix == prefix) {
             Some(earlier) => earlier.advertisements.push(index),
-            None => found.push(Destination { prefix, vip, advertisements: ShortVec::from_iter([index]) }),
+            None => found.push(Destination { prefix, route, advertisements: ShortVec::from_iter([index]) }),
         }
     }
     found
@@ -130,7 +131,7 @@ impl<'a> Export<'a> {
         let mut local = local.unwrap_or_else(|| local_address(session, node));
         if session.peering.is_on(node) {
             // The address of a connection within the node is not a usable next hop.
-            local = address(node, IpFamily::of(local)).unwrap_or(local);
+            local = next_hop_of(node, IpFamily::of(local)).unwrap_or(local);
         }
 
         let addresses = policy::SessionAddresses { local, peer };
@@ -146,7 +147,7 @@ impl<'a> Export<'a> {
     ) -> Option<Arc<RouteAttributes>> {
         let attributes = self.get_or_build_shared(destination, next_hop);
         let Some(policy) = self.policy else { return Some(attributes) };
-        match LowPreference::of(destination.vip, next_hop) {
+        match LowPreference::of(destination.route, next_hop) {
             None => self.apply_policy(policy, key, &attributes).map(Arc::new),
             Some(low) => self.apply_policy_and_stay_low(policy, key, &attributes, low).map(Arc::new),
         }
@@ -176,10 +177,10 @@ impl<'a> Export<'a> {
 
     /// The attributes before the policy.
     fn get_or_build_shared(&mut self, destination: &Destination<'_>, next_hop: NextHop) -> Arc<RouteAttributes> {
-        let Destination { vip, advertisements, .. } = destination;
-        let low = LowPreference::of(vip, next_hop);
+        let Destination { route, advertisements, .. } = destination;
+        let low = LowPreference::of(route, next_hop);
         let weight = destination.weight(next_hop);
-        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), advertisements.clone(), low, weight, next_hop));
+        let shared = self.attributes.entry((Arc::as_ptr(&route.eip), advertisements.clone(), low, weight, next_hop));
         Arc::clone(
             shared.or_insert_with(|| Arc::new(attributes(merge(destination), self.session, low, weight, next_hop))),
         )
@@ -219,7 +220,7 @@ impl<'a> Export<'a> {
     /// of the route. This predicts the choice of the session, which `OwnAddresses` in crate `bgp-proto` describes.
     fn own_address(&self, family: IpFamily) -> IpAddr {
         let local = self.addresses.local;
-        if IpFamily::of(local) == family { local } else { address(self.node, family).unwrap_or(local) }
+        if IpFamily::of(local) == family { local } else { next_hop_of(self.node, family).unwrap_or(local) }
     }
 }
 
@@ -258,7 +259,7 @@ impl BgpPlan {
             // With ADD-PATH, the peer also gets paths to the nodes that have no session with it.
             if settings.add_path_send > 1 {
                 let others =
-                    destination.vip.others.intersection(&session.unselected).filter_map(|name| nodes.get(name));
+                    destination.route.others.intersection(&session.unselected).filter_map(|name| nodes.get(name));
                 let next_hops = others.filter_map(|other| other.next_hop(family));
                 for next_hop in next_hops.take(usize::from(settings.add_path_send).saturating_sub(1)) {
                     let key = RouteKey { prefix, path_id: path_id(next_hop) };
@@ -274,7 +275,7 @@ impl BgpPlan {
     /// The prefixes that a peer gets, each with the vip that determines its paths.
     fn destinations_by_prefix(&self, peer: &str) -> BTreeMap<Prefix, Destination<'_>> {
         let mut chosen = BTreeMap::new();
-        for destination in self.vips.iter().flat_map(|(address, vip)| destinations(*address, vip, peer)) {
+        for destination in self.vips.iter().flat_map(|(vip, route)| destinations(*vip, route, peer)) {
             match chosen.entry(destination.prefix) {
                 Entry::Vacant(entry) => _ = entry.insert(destination),
                 Entry::Occupied(mut entry) => {
@@ -293,15 +294,15 @@ fn local_address(session: &SessionSpec, node: Option<&Node>) -> IpAddr {
     if let Some(source) = session.peering.source_address {
         source
     } else if session.peering.neighbor.is_ipv4() {
-        address(node, IpFamily::V4).unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+        next_hop_of(node, IpFamily::V4).unwrap_or(Ipv4Addr::UNSPECIFIED.into())
     } else {
-        address(node, IpFamily::V6).unwrap_or(Ipv6Addr::UNSPECIFIED.into())
+        next_hop_of(node, IpFamily::V6).unwrap_or(Ipv6Addr::UNSPECIFIED.into())
     }
 }
 
 /// The attributes of all advertisements of a destination. The first advertisement that sets a number wins.
 fn merge(destination: &Destination<'_>) -> Advertisement {
-    let all = &destination.vip.eip.routes.advertisements;
+    let all = &destination.route.eip.routes.advertisements;
     let mut merged = Advertisement::default();
     for next in destination.advertisements.iter().filter_map(|index| all.get(*index)) {
         merged = Advertisement {

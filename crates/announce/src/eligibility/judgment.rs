@@ -20,7 +20,7 @@ pub(crate) struct Judgment<'j> {
     /// The node that owns the vip in Layer 2, while that node may announce the vip.
     pub(crate) owner: Option<usize>,
     /// The rank of this node after all of `nodes`, if only a rule excludes it that can be ignored.
-    pub(crate) last_rank: Option<usize>,
+    pub(crate) last_resort_rank: Option<usize>,
     /// True if no node that may announce the vip has a subnet with it.
     pub(crate) is_off_subnet: bool,
     /// True if only drained nodes can announce the vip.
@@ -45,7 +45,7 @@ impl<'j> Judgment<'j> {
         Self {
             nodes: candidates.index.all.clone(),
             owner,
-            last_rank: None,
+            last_resort_rank: None,
             is_off_subnet: false,
             is_kept_despite_drain: false,
             eip,
@@ -101,14 +101,14 @@ impl<'j> Judgment<'j> {
         if self.nodes.is_empty() {
             return;
         }
-        if let Some(subnets) = self.eip_rules.lans.lan_of(self.vip.address, snapshot, view) {
+        if let Some(subnets) = self.eip_rules.lans.subnets_of_client_lan(self.vip.address, snapshot, view) {
             // Only nodes that cannot announce have the subnet. They still show which LAN it is on.
             self.nodes.intersect(&self.eip_rules.lans.on_subnets(self.candidates, subnets));
         } else if let Some(own) = self.candidates.own
             && self.nodes.contains(own)
         {
             // No LAN is that of the vip, so each LAN has its own owner.
-            self.nodes.intersect(&self.on_lan_of(own));
+            self.nodes.intersect(&self.nodes_on_lan_of(own));
         }
     }
 
@@ -135,7 +135,7 @@ impl<'j> Judgment<'j> {
             && self.nodes.contains(owner)
             && !passing.contains(owner)
         {
-            preferred.intersect(&self.on_lan_of(owner));
+            preferred.intersect(&self.nodes_on_lan_of(owner));
         }
         preferred
     }
@@ -148,23 +148,23 @@ impl<'j> Judgment<'j> {
             && !preferred.contains(own)
         {
             let earlier_names = self.nodes.iter().take_while(|n| *n < own).count();
-            self.last_rank = Some(preferred.len() + earlier_names);
+            self.last_resort_rank = Some(preferred.len() + earlier_names);
         }
     }
 
     /// Ranks this node after all others, if it could own the vip by the `wider` judgment.
     pub(super) fn add_last_resort(&mut self, wider: &Self) {
         let Some(own) = self.candidates.own else { return };
-        if self.nodes.contains(own) || self.last_rank.is_some() {
+        if self.nodes.contains(own) || self.last_resort_rank.is_some() {
             return;
         }
-        let rank = wider.nodes.iter().position(|n| n == own).or(wider.last_rank);
-        self.last_rank = rank.map(|rank| self.nodes.len() + rank);
+        let rank = wider.nodes.iter().position(|n| n == own).or(wider.last_resort_rank);
+        self.last_resort_rank = rank.map(|rank| self.nodes.len() + rank);
     }
 
     /// The nodes on the LAN on which `node` would answer for the vip.
-    pub(crate) fn on_lan_of(&self, node: usize) -> NodeSet {
-        self.eip_rules.lans.on_same_lan(self.candidates, node, self.vip.address)
+    pub(crate) fn nodes_on_lan_of(&self, node: usize) -> NodeSet {
+        self.eip_rules.lans.nodes_on_lan_of(self.candidates, node, self.vip.address)
     }
 
     /// `None` if no candidate has a usable endpoint.

@@ -26,7 +26,7 @@ pub(super) struct EipLans<'a> {
     subnets: BTreeMap<Prefix, NodeSet>,
     /// The prefix lengths in `subnets`. A vip is looked up once for each.
     lengths: BTreeSet<u8>,
-    /// See [`EipLans::lan_of`]. Few clusters need this, so it is computed on demand.
+    /// See [`EipLans::subnets_of_client_lan`]. Few clusters need this, so it is computed on demand.
     lans_of_subnets: OnceCell<BTreeMap<Prefix, BTreeSet<Prefix>>>,
     /// The interfaces of this node that the Eip allows.
     own_nics: Vec<Nic<'a>>,
@@ -79,8 +79,8 @@ impl<'a> EipLans<'a> {
     }
 
     /// The nodes that have a subnet with this vip.
-    pub(super) fn on_subnet_of(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {
-        candidates.union(self.subnets_with(vip))
+    pub(super) fn nodes_on_subnet_of(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {
+        candidates.union(self.nodes_by_subnet_of(vip))
     }
 
     /// Those of `nodes` that can forward packets of the vip to `owner`. `None` if there are none.
@@ -97,7 +97,7 @@ impl<'a> EipLans<'a> {
 
         // A subnet that only an on-link route defines counts if all these nodes on the LAN have it. The election ignores
         // such routes, so a node without the route could take the vip, and would reset its connections.
-        let on_lan = self.on_same_lan(candidates, owner, vip).overlap(nodes)?;
+        let on_lan = self.nodes_on_lan_of(candidates, owner, vip).overlap(nodes)?;
         let mut of_family = self.on_link.iter().filter(|(subnet, _)| subnet.addr().is_ipv4() == vip.is_ipv4());
         let has_common_subnet = of_family.any(|(subnet, by_route)| {
             let members = candidates.union(self.off_subnet_lans.get(subnet).into_iter().chain([by_route]));
@@ -108,7 +108,7 @@ impl<'a> EipLans<'a> {
 
     /// The nodes that share a subnet of the vip's family with `owner`.
     fn nodes_sharing_subnet(&self, owner: usize, vip: IpAddr) -> Option<&NodeSet> {
-        if let Some(nodes) = self.subnets_with(vip).find(|nodes| nodes.contains(owner)) {
+        if let Some(nodes) = self.nodes_by_subnet_of(vip).find(|nodes| nodes.contains(owner)) {
             return Some(nodes);
         }
 
@@ -122,8 +122,8 @@ impl<'a> EipLans<'a> {
     }
 
     /// The nodes on the LAN on which `node` would answer for this vip.
-    pub(super) fn on_same_lan(&self, candidates: &Candidates<'_>, node: usize, vip: IpAddr) -> NodeSet {
-        let on_subnet = candidates.union(self.subnets_with(vip).filter(|nodes| nodes.contains(node)));
+    pub(super) fn nodes_on_lan_of(&self, candidates: &Candidates<'_>, node: usize, vip: IpAddr) -> NodeSet {
+        let on_subnet = candidates.union(self.nodes_by_subnet_of(vip).filter(|nodes| nodes.contains(node)));
         if !on_subnet.is_empty() {
             return on_subnet;
         }
@@ -145,7 +145,12 @@ impl<'a> EipLans<'a> {
 
     /// All subnets on the LAN that has the subnet of this vip. `None` if no node has that subnet. Dead nodes and
     /// interfaces without a carrier count, because clients still look for the vip there.
-    pub(super) fn lan_of(&self, vip: IpAddr, snapshot: &Snapshot, view: &LocalView) -> Option<&BTreeSet<Prefix>> {
+    pub(super) fn subnets_of_client_lan(
+        &self,
+        vip: IpAddr,
+        snapshot: &Snapshot,
+        view: &LocalView,
+    ) -> Option<&BTreeSet<Prefix>> {
         let lans = self.lans_of_subnets.get_or_init(|| self.find_lans_of_subnets(snapshot, view));
         // Of nested subnets, the smallest is the last.
         let (_, lan) = lans.iter().rfind(|(subnet, _)| subnet.contains(&vip))?;
@@ -193,7 +198,7 @@ impl<'a> EipLans<'a> {
     }
 
     /// For each subnet with this vip: the nodes that have it.
-    fn subnets_with(&self, vip: IpAddr) -> impl Iterator<Item = &NodeSet> {
+    fn nodes_by_subnet_of(&self, vip: IpAddr) -> impl Iterator<Item = &NodeSet> {
         let prefixes = self.lengths.iter().filter_map(move |length| Prefix::new(vip, *length).ok());
         prefixes.filter_map(|prefix| self.subnets.get(&prefix.trunc()))
     }

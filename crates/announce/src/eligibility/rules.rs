@@ -79,7 +79,7 @@ impl<'a> EipRules<'a> {
     /// The nodes that could announce the vip if they had an endpoint.
     pub(super) fn able_nodes(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {
         if self.is_layer2 {
-            let on_subnet = self.lans.on_subnet_of(candidates, vip);
+            let on_subnet = self.lans.nodes_on_subnet_of(candidates, vip);
             return if on_subnet.is_empty() { self.lans.with_off_subnet.clone() } else { on_subnet };
         }
 
@@ -101,7 +101,7 @@ impl<'a> EipRules<'a> {
             return vec![selector, endpoint];
         }
 
-        let on_subnet = self.lans.on_subnet_of(candidates, vip.address);
+        let on_subnet = self.lans.nodes_on_subnet_of(candidates, vip.address);
         let mut with_interface = on_subnet.clone();
         with_interface.unite(&self.lans.with_off_subnet);
         let mut rules = vec![
