@@ -43,7 +43,8 @@ impl Takeover {
 /// The Layer 2 addresses whose clients another load balancer may have sent to this node. `lans` has the
 /// interfaces for Layer 2.
 ///
-/// No object shows which node answers, so each node counts itself. On a LAN with too many nodes for one ring, none does.
+/// No object shows which node answers, so each node counts itself, and joins the ring of the address. A ring has at most
+/// [`Hop::MAX_NODES`], so no node counts itself on a LAN with more speakers.
 pub(crate) fn possibly_answered_here(
     vips: &[Vip<'_>],
     lans: &BTreeSet<InterfaceName>,
@@ -54,13 +55,15 @@ pub(crate) fn possibly_answered_here(
         return Vec::new();
     }
     let nics = lans.iter().filter_map(|name| view.interfaces.by_name.get(name));
-    let (small, large): (Vec<_>, Vec<_>) = nics.partition(|nic| speakers_on(nic, snapshot) <= Hop::MAX_NODES.into());
+    let fits_into_ring = |nic: &&Interface| speakers_on(nic, snapshot) <= Hop::MAX_NODES.into();
+    let (with_ring, without_ring): (Vec<_>, Vec<_>) = nics.partition(fits_into_ring);
+
+    // A vip outside all subnets may be on any LAN, so it counts only if each LAN has a ring.
+    let has_ring_everywhere = without_ring.is_empty() && !with_ring.is_empty();
+    let is_on_lan_with_ring =
+        |vip: &IpAddr| with_ring.iter().flat_map(|nic| &nic.prefixes).any(|own| own.contains(vip));
     let in_layer2 = vips.iter().filter(|vip| vip.in_layer2()).map(|vip| vip.address);
-    // A vip outside all subnets may be on any LAN.
-    let are_all_small = large.is_empty() && !small.is_empty();
-    in_layer2
-        .filter(|vip| are_all_small || small.iter().flat_map(|nic| &nic.prefixes).any(|subnet| subnet.contains(vip)))
-        .collect()
+    in_layer2.filter(|vip| has_ring_everywhere || is_on_lan_with_ring(vip)).collect()
 }
 
 fn speakers_on(nic: &Interface, snapshot: &Snapshot) -> usize {

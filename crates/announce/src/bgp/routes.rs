@@ -83,7 +83,8 @@ impl Destination<'_> {
 /// The prefixes that a peer gets for a vip, each once.
 pub(super) fn destinations<'a>(vip: IpAddr, route: &'a VipRoute, peer: &str) -> ShortVec<Destination<'a>> {
     let for_peer = route.eip.routes.advertisements.iter().enumerate().filter(|(_, one)| one.allows(peer));
-    // Only some nodes can serve a `Local` vip, so a host route must steer its traffic.
+    // Only some nodes can serve a `Local` vip, so a host route must steer its traffic. If no advertisement gives the
+    // peer one, the host route replaces the aggregates.
     let replaces_aggregates =
         route.is_local && for_peer.clone().all(|(_, one)| route.eip.aggregate(one, vip).is_some());
 

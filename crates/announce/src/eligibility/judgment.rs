@@ -90,26 +90,32 @@ impl<'j> Judgment<'j> {
         self.owner = self.owner.filter(|owner| passing.contains(*owner));
     }
 
-    /// Keeps the nodes on the subnet of the vip, or else those on the LAN where clients look for it.
-    fn narrow_to_subnet(&mut self, on_subnet: &NodeSet, snapshot: &Snapshot, view: &LocalView) {
-        if let Some(nodes) = self.nodes.overlap(on_subnet) {
+    /// Keeps the nodes that have the subnet of the vip. If none has it, keeps the nodes of one LAN.
+    fn narrow_to_subnet(&mut self, with_subnet: &NodeSet, snapshot: &Snapshot, view: &LocalView) {
+        if let Some(nodes) = self.nodes.overlap(with_subnet) {
             self.nodes = nodes;
             return;
         }
 
         self.is_off_subnet = true;
-        if self.nodes.is_empty() {
-            return;
-        }
-        if let Some(subnets) = self.eip_rules.lans.subnets_of_client_lan(self.vip.address, snapshot, view) {
-            // Only nodes that cannot announce have the subnet. They still show which LAN it is on.
-            self.nodes.intersect(&self.eip_rules.lans.on_subnets(self.candidates, subnets));
-        } else if let Some(own) = self.candidates.own
-            && self.nodes.contains(own)
+        if !self.nodes.is_empty()
+            && let Some(on_lan) = self.nodes_on_chosen_lan(snapshot, view)
         {
-            // No LAN is that of the vip, so each LAN has its own owner.
-            self.nodes.intersect(&self.nodes_on_lan_of(own));
+            self.nodes.intersect(&on_lan);
         }
+    }
+
+    /// The nodes of the LAN that gets a vip whose subnet none of `nodes` has. `None` if nothing shows a LAN.
+    fn nodes_on_chosen_lan(&self, snapshot: &Snapshot, view: &LocalView) -> Option<NodeSet> {
+        // A node that cannot announce may have the subnet, and so show where clients look for the vip.
+        let lans = &self.eip_rules.lans;
+        if let Some(client_lan) = lans.subnets_of_client_lan(self.vip.address, snapshot, view) {
+            return Some(lans.nodes_on_any_of(self.candidates, client_lan));
+        }
+
+        // Clients may be on any LAN, so each LAN elects its own owner.
+        let own = self.candidates.own.filter(|own| self.nodes.contains(*own))?;
+        Some(self.nodes_on_lan_of(own))
     }
 
     /// Applies a rule only if a node passes it, because a poor owner is better than none.

@@ -193,7 +193,7 @@ impl<'a> EipLans<'a> {
     }
 
     /// The nodes that would answer for a vip without a subnet on one of these subnets.
-    pub(super) fn on_subnets(&self, candidates: &Candidates<'_>, subnets: &BTreeSet<Prefix>) -> NodeSet {
+    pub(super) fn nodes_on_any_of(&self, candidates: &Candidates<'_>, subnets: &BTreeSet<Prefix>) -> NodeSet {
         candidates.union(subnets.iter().filter_map(|subnet| self.off_subnet_lans.get(subnet)))
     }
 
