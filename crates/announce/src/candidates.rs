@@ -41,6 +41,8 @@ pub(crate) struct Candidate<'a> {
     pub(crate) key: NodeKey,
     pub(crate) nics: Vec<Nic<'a>>,
     rank: NodeRank,
+    /// True if the node is not drained, and has a network and a carrier.
+    pub(crate) is_working: bool,
     /// True if the node has long been NotReady, and the control plane is not the likely cause.
     is_down: bool,
     /// True if the node is in [`LocalView::unhealthy`].
@@ -59,6 +61,11 @@ impl Candidate<'_> {
             && self.node.ready
             && !self.is_unhealthy
             && self.faults.has_healthy_kube_proxy()
+    }
+
+    /// True if `other` is the better node, so that this one withdraws the routes that `other` advertises too.
+    pub(crate) fn leaves_routes_to(&self, other: &Self) -> bool {
+        other.is_working && self.rank.gives_way_to(other.rank)
     }
 
     /// True if clients behind the gateway of this Eip may get no replies from the node.
@@ -239,16 +246,6 @@ impl<'a> Candidates<'a> {
         self.data_paths.get(&(role, IpFamily::of(vip)))
     }
 
-    /// True if the node is not drained, and has a network and a carrier.
-    pub(crate) fn is_working(&self, n: usize) -> bool {
-        self.nodes.get(n).is_some_and(|one| one.rank.is_working() && self.health.carrier(one.name) == Carrier::Up)
-    }
-
-    /// True if `other` leaves its routes to `one`.
-    pub(crate) fn is_better(&self, one: usize, other: usize) -> bool {
-        self.is_working(one) && self.nodes.get(other).is_some_and(|other| other.rank.gives_way_to(self.nodes[one].rank))
-    }
-
     /// True if the exclude label applies to `node`, and one of the `others` is healthy and lacks the label.
     pub(crate) fn is_excluded_beside_healthy(&self, node: usize, others: &NodeSet) -> bool {
         // Not `self.healthy`, which is empty in a cluster without kube-proxy.
@@ -291,6 +288,7 @@ fn list_candidates<'a>(
         let is_excluded = view.exclude_label.makes_last_resort(node);
         let rank = NodeRank::of(node, is_excluded, is_down, is_disconnected(node, memory, now));
 
+        let health = view.unhealthy.get(name);
         // The view of this node is newer than its report.
         let is_own = *name == view.node;
         let report = snapshot.speakers.get(name).map(Arc::as_ref);
@@ -300,8 +298,9 @@ fn list_candidates<'a>(
             key: NodeKey::of(name),
             nics: if is_own { own_nics(&view.interfaces) } else { reported_nics(report) },
             rank,
+            is_working: rank.is_working() && health.is_none_or(|health| health.carrier == Carrier::Up),
             is_down,
-            is_unhealthy: view.unhealthy.contains_key(name),
+            is_unhealthy: health.is_some(),
             faults: if is_own { view.faults.clone() } else { report.map(|one| one.faults.clone()).unwrap_or_default() },
             forwards: if is_own { Some(&view.forwards) } else { report.map(|report| &report.forwards) },
             report,

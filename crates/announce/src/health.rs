@@ -47,7 +47,7 @@ impl<'a> NodeHealth<'a> {
         Self { candidates, view, had_api_server, reallocated }
     }
 
-    pub(crate) fn carrier(&self, node: &NodeName) -> Carrier {
+    fn carrier(&self, node: &NodeName) -> Carrier {
         self.view.unhealthy.get(node).map(|health| health.carrier).unwrap_or_default()
     }
 

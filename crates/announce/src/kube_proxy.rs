@@ -14,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Node, ReducedEndpoints, Served, Timestamp, TrafficPolicy};
+use ironlb_model::{Eip, IpFamily, Node, ReducedEndpoints, Served, Service, Timestamp, TrafficPolicy};
 
-use crate::candidates::Candidates;
+use crate::candidates::{Candidate, Candidates};
 use crate::memory::Proxied;
 use crate::vips::Vip;
 use crate::{LocalView, Memory, ProxyAnswer, ProxyProbe, Snapshot};
@@ -52,17 +52,18 @@ pub(crate) fn update_waits(
             let initial = if is_announced || follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
             before.get(&(vip.address, address.port())).copied().unwrap_or(initial)
         };
-        let is_served_here = |served: &Served<'_>| match health_check_address(node, *served, vip.address) {
-            Some(address) => state_of(address) == Proxied::Served,
-            None => served.0.traffic_policy == TrafficPolicy::Cluster,
-        };
+        let is_served_here =
+            |&(service, endpoints): &Served<'_>| match health_check_address(node, service, endpoints, vip.address) {
+                Some(address) => state_of(address) == Proxied::Served,
+                None => service.traffic_policy == TrafficPolicy::Cluster,
+            };
 
-        for served in &vip.holders.served {
-            let Some(address) = health_check_address(node, *served, vip.address) else { continue };
+        for &(service, endpoints) in &vip.holders.served {
+            let Some(address) = health_check_address(node, service, endpoints, vip.address) else { continue };
             let mut state = state_of(address);
             if let Proxied::WaitsSince(since) = state {
                 let probe = ProxyProbe { address, since };
-                let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, *served, &candidates, view)) {
+                let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, endpoints, &candidates, view)) {
                     (Some(ProxyAnswer::Serves), _) => Duration::ZERO,
                     (Some(ProxyAnswer::NotYet), OtherNodes::Serve) => LONGEST_WAIT,
                     // The other Services of the vip would have no route during the wait.
@@ -95,23 +96,33 @@ enum OtherNodes {
     Serve,
 }
 
-/// In Layer 2, the last owner answers until this node claims the vip, and serves while its pod does. With BGP, a node
-/// serves if it has a session, and a serving pod of each `Local` Service that has one on this node.
-fn other_nodes(vip: &Vip<'_>, (_, endpoints): Served<'_>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
-    let family = IpFamily::of(vip.address);
-    let Some((eip, own)) = vip.eip.as_deref().filter(|eip| eip.in_bgp()).zip(candidates.own) else {
-        return match (view.answered_by_others.get(&vip.address), endpoints.and_then(ReducedEndpoints::on_nodes)) {
-            (Some(owner), Some(all)) if all.serves_on(owner, family) => OtherNodes::Serve,
-            _ => OtherNodes::None,
-        };
-    };
+fn other_nodes(
+    vip: &Vip<'_>,
+    endpoints: Option<&ReducedEndpoints>,
+    candidates: &Candidates<'_>,
+    view: &LocalView,
+) -> OtherNodes {
+    if let Some(eip) = vip.eip.as_deref().filter(|eip| eip.in_bgp())
+        && let Some(own) = candidates.own
+    {
+        return other_nodes_in_bgp(vip, eip, &candidates.nodes[own], &candidates.nodes);
+    }
 
+    // In Layer 2, the last owner answers until this node claims the vip, and serves while its pod does.
+    let Some(owner) = view.answered_by_others.get(&vip.address) else { return OtherNodes::None };
+    let pods = endpoints.and_then(ReducedEndpoints::on_nodes);
+    let has_pod = pods.is_some_and(|pods| pods.serves_on(owner, IpFamily::of(vip.address)));
+    if has_pod { OtherNodes::Serve } else { OtherNodes::None }
+}
+
+/// A node serves if it has a session, and a serving pod of each `Local` Service that has one on this node.
+fn other_nodes_in_bgp(vip: &Vip<'_>, eip: &Eip, own: &Candidate<'_>, all: &[Candidate<'_>]) -> OtherNodes {
     let mut found = OtherNodes::None;
-    for (n, other) in candidates.nodes.iter().enumerate().filter(|(n, _)| *n != own) {
-        let has_pods = vip.holders.can_stand_in(other.name, &view.node);
-        if has_pods && other.has_routes(eip, family) && eip.selects(other.node) {
+    for other in all.iter().filter(|other| other.name != own.name) {
+        let has_pods = vip.holders.can_stand_in(other.name, own.name);
+        if has_pods && other.has_routes(eip, IpFamily::of(vip.address)) && eip.selects(other.node) {
             // Even a cordoned node keeps its route for a terminating pod.
-            if !candidates.is_better(own, n) || vip.holders.is_replaced_on(other.name) {
+            if !other.leaves_routes_to(own) || vip.holders.is_replaced_on(other.name) {
                 return OtherNodes::Serve;
             }
             found = OtherNodes::Leave;
@@ -125,7 +136,12 @@ fn other_nodes(vip: &Vip<'_>, (_, endpoints): Served<'_>, candidates: &Candidate
 ///
 /// kube-proxy counts only ready endpoints, and has one server for each family. A terminating endpoint was ready before,
 /// so kube-proxy knows it already.
-fn health_check_address(node: &Node, (service, endpoints): Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
+fn health_check_address(
+    node: &Node,
+    service: &Service,
+    endpoints: Option<&ReducedEndpoints>,
+    vip: IpAddr,
+) -> Option<SocketAddr> {
     if service.traffic_policy != TrafficPolicy::Local {
         return None;
     }

@@ -139,10 +139,10 @@ impl<'a> Inputs<'a> {
         sessions: &'a BTreeMap<String, SessionSpec>,
         now: Timestamp,
     ) -> Self {
-        let nodes = candidates.nodes.len();
-        let better = NodeSet::filtered(nodes, |n| candidates.own.is_some_and(|own| candidates.is_better(n, own)));
+        let own = candidates.own.map(|own| &candidates.nodes[own]);
+        let better = NodeSet::of(&candidates.nodes, |other| own.is_some_and(|own| own.leaves_routes_to(other)));
         let delays_routes = memory.boot.is_some() || view.is_returning;
-        let working = NodeSet::filtered(nodes, |n| candidates.is_working(n));
+        let working = NodeSet::of(&candidates.nodes, |candidate| candidate.is_working);
         let stand_ins = if delays_routes { working.overlap(&candidates.first_advertisers) } else { None };
 
         Self {
