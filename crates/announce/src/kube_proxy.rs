@@ -38,7 +38,6 @@ pub(crate) fn update_waits(
     now: Timestamp,
 ) -> BTreeSet<ProxyProbe> {
     let before = std::mem::take(&mut memory.proxied);
-    let follows_another = std::mem::take(&mut memory.follows_another);
     let mut proxied = BTreeMap::new();
     let mut probes = BTreeSet::new();
     let Some(node) = snapshot.nodes.get(&view.node) else { return probes };
@@ -49,7 +48,8 @@ pub(crate) fn update_waits(
         // A vip that is announced already, perhaps by the previous speaker, does not wait.
         let state_of = |address: SocketAddr| {
             let is_announced = memory.advertised.contains(&vip.address) || memory.answering.contains_key(&vip.address);
-            let initial = if is_announced || follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
+            let initial =
+                if is_announced || memory.follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
             before.get(&(vip.address, address.port())).copied().unwrap_or(initial)
         };
         let is_served_here =

@@ -112,6 +112,12 @@ fn group_by_best_nodes<'a>(
     groups.into_values().collect()
 }
 
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Load {
+    vips: usize,
+    node: usize,
+}
+
 /// The vips that have the same best nodes.
 struct Group<'a> {
     /// The vips of each of these nodes.
@@ -130,7 +136,7 @@ impl<'a> Group<'a> {
     /// Gives one vip after another to the node with the fewest. So no vip moves twice.
     fn into_moves(mut self, candidates: &Candidates<'_>) -> Vec<Move> {
         let mut moves = Vec::new();
-        while let Some((fewest, to)) = self.loads().into_iter().min() {
+        while let Some(Load { vips: fewest, node: to }) = self.loads().into_iter().min() {
             let Some((vip, from, cause)) = self.take_next(fewest + 1) else { break };
             self.owned.entry(to).or_default().push(vip);
 
@@ -146,7 +152,7 @@ impl<'a> Group<'a> {
         if let Some((vip, from)) = self.misplaced.pop() {
             return Some((vip, from, Imbalance::Misplaced));
         }
-        let (most, from) = self.loads().into_iter().max().filter(|(most, _)| *most > limit)?;
+        let Load { vips: most, node: from } = self.loads().into_iter().max().filter(|load| load.vips > limit)?;
         let cause = if self.is_very_uneven(most) { Imbalance::VeryUneven } else { Imbalance::Uneven };
         Some((self.owned.get_mut(&from)?.pop()?, from, cause))
     }
@@ -154,14 +160,16 @@ impl<'a> Group<'a> {
     /// True if this load exceeds the even share by half, and by three vips. Chosen: an election exceeds it by at most
     /// a quarter, and a few vips on one node do no harm.
     fn is_very_uneven(&self, load: usize) -> bool {
-        let total: usize = self.loads().iter().map(|(vips, _)| vips).sum();
+        let total: usize = self.loads().iter().map(|load| load.vips).sum();
         let share = total.div_ceil(self.owned.len().max(1));
         load >= share + share.div_ceil(2).max(3)
     }
 
-    /// The number of vips of each node, and the node.
-    fn loads(&self) -> Vec<(usize, usize)> {
-        self.owned.iter().map(|(n, vips)| (vips.len() + self.unlisted.get(*n).unwrap_or(&0), *n)).collect()
+    fn loads(&self) -> Vec<Load> {
+        self.owned
+            .iter()
+            .map(|(n, vips)| Load { vips: vips.len() + self.unlisted.get(*n).unwrap_or(&0), node: *n })
+            .collect()
     }
 }
 

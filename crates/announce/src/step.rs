@@ -42,6 +42,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     memory.takeover = memory.takeover.advanced(snapshot, now);
     memory.restarts.update(snapshot, view, memory.follows_another, now);
     let probes = kube_proxy::update_waits(&vips, snapshot, view, memory, now);
+    memory.follows_another = false;
 
     let mut announcements = decide_on(&vips, snapshot, view, memory, now);
     announcements.report.bgp.kept = memory.restarts.kept_by_routers(&announcements.bgp, view);

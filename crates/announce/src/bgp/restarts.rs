@@ -16,8 +16,9 @@ use crate::{BgpPlan, LocalView, Snapshot};
 pub struct Restarts {
     /// What the last report of this node says in [`BgpSummary::kept`](ironlb_model::BgpSummary::kept).
     reported: Sessions,
-    /// The sessions of this node that restart, and since when: those of its last speaker, or those that an edit has ended.
-    own: (Sessions, Timestamp),
+    /// The sessions of this node that restart: those of its last speaker, or those that an edit has ended.
+    own: Sessions,
+    own_since: Timestamp,
     /// When this speaker first saw the restart of each node. A report has no time, because clocks differ.
     since: BTreeMap<NodeName, Timestamp>,
     /// The sessions whose restart time has not passed. No entry is empty.
@@ -51,18 +52,19 @@ impl Restarts {
     }
 
     fn update_own(&mut self, snapshot: &Snapshot, view: &LocalView, follows_another: bool, now: Timestamp) {
-        let (mut own, mut since) = std::mem::take(&mut self.own);
+        let mut own = std::mem::take(&mut self.own);
         if follows_another && let Some(last) = snapshot.speakers.get(&view.node).filter(|last| last.ready) {
-            (own, since) = (last.bgp.kept.clone(), now);
+            own = last.bgp.kept.clone();
+            self.own_since = now;
         }
         for (peer, families) in self.reported.iter().filter(|(peer, _)| view.reconnecting.contains(*peer)) {
             if own.is_empty() {
-                since = now;
+                self.own_since = now;
             }
             own.insert(peer.clone(), families.clone());
         }
         own.retain(|peer, _| !view.established.contains_key(peer));
-        self.own = (self.within_restart_time(own, since, snapshot, now), since);
+        self.own = self.within_restart_time(own, self.own_since, snapshot, now);
     }
 
     /// Drops the sessions whose restart time has passed, and notes when that of the others will.
@@ -87,7 +89,7 @@ impl Restarts {
         for (peer, session) in &plan.sessions {
             let mut families = match view.established.get(peer) {
                 Some(established) if established.keeps_routes => established.families.clone(),
-                _ => self.own.0.get(peer).cloned().unwrap_or_default(),
+                _ => self.own.get(peer).cloned().unwrap_or_default(),
             };
             families.retain(|family| session.families.get(family).is_some_and(|settings| !settings.without_restart));
             if !families.is_empty() {
