@@ -15,16 +15,21 @@ use crate::condition::condition;
 use crate::obstacle::Protocol;
 use crate::text::{MAX_NAMED, joined};
 
-/// It names no node or router. Otherwise each node that joins or leaves would rewrite all Services.
 /// How the message of `Announced` begins if the Service has one address, and no node announces it.
 pub const NOT_ANNOUNCED: &str = "no node announces the address";
+/// It names no node or router. Otherwise each node that joins or leaves would rewrite all Services.
 pub(crate) const ADVERTISED: &str = "advertised by at least one node";
 
 /// The established sessions of a node, by BgpPeer, with the families that they carry.
 type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
 
 /// A node that answers for a vip on an interface.
-type Answering<'a> = (IpAddr, &'a NodeName, &'a InterfaceName);
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Answering<'a> {
+    vip: IpAddr,
+    node: &'a NodeName,
+    interface: &'a InterfaceName,
+}
 
 /// A node that reports why it does not announce a vip.
 #[derive(Debug, Clone, Copy)]
@@ -145,7 +150,7 @@ impl<'a> Announcers<'a> {
         }
 
         // A stable sort keeps the nodes in order.
-        all.answering.sort_by_key(|(vip, ..)| *vip);
+        all.answering.sort_by_key(|owner| owner.vip);
         all.answering = without_replaced(&all.answering, snapshot);
         all.withheld.sort_by_key(|one| one.why.vip);
         all
@@ -155,7 +160,7 @@ impl<'a> Announcers<'a> {
         self.current.push(report);
         let lacks_rules = |family: &IpFamily| report.faults.contains(NodeFault::MissingProxyRules(*family));
         self.without_proxy_rules.extend(IpFamily::ALL.into_iter().filter(lacks_rules).map(|family| (node, family)));
-        self.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
+        self.answering.extend(report.owned.iter().map(|(vip, interface)| Answering { vip: *vip, node, interface }));
         self.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
         for why in &report.withheld {
             let withholding = Withholding { node, why, has_any_session: !report.bgp.established.is_empty() };
@@ -181,8 +186,8 @@ impl<'a> Announcers<'a> {
 
     /// The vips for which current reports show several owners in one subnet.
     pub fn vips_with_several_owners(&self) -> impl Iterator<Item = IpAddr> {
-        let by_vip = self.answering.chunk_by(|one, other| one.0 == other.0);
-        by_vip.filter(|owners| self.share_a_subnet(owners)).filter_map(|owners| Some(owners.first()?.0))
+        let by_vip = self.answering.chunk_by(|one, other| one.vip == other.vip);
+        by_vip.filter(|owners| self.share_a_subnet(owners)).filter_map(|owners| Some(owners.first()?.vip))
     }
 
     /// Reports these of [`Announcers::vips_with_several_owners`] as a problem.
@@ -195,10 +200,8 @@ impl<'a> Announcers<'a> {
 
     fn share_a_subnet(&self, owners: &[Answering<'a>]) -> bool {
         let mut seen = BTreeSet::new();
-        owners.len() > 1
-            && owners
-                .iter()
-                .any(|(_, node, nic)| self.causes.subnets_of(node, nic).into_iter().any(|subnet| !seen.insert(subnet)))
+        let mut subnets = owners.iter().flat_map(|owner| self.causes.subnets_of(owner.node, owner.interface));
+        owners.len() > 1 && subnets.any(|subnet| !seen.insert(subnet))
     }
 
     /// The condition of a Service with these vips. `None` if it has no vip.
@@ -240,8 +243,12 @@ impl<'a> Announcers<'a> {
         finding.status != ConditionStatus::False
     }
 
+    fn owners(&self, vip: IpAddr) -> &[Answering<'a>] {
+        of_vip(&self.answering, vip, |owner| owner.vip)
+    }
+
     pub(crate) fn is_answered(&self, vip: &Vip) -> bool {
-        !of_vip(&self.answering, vip.address, |(vip, ..)| *vip).is_empty()
+        !self.owners(vip.address).is_empty()
     }
 
     fn is_advertised(&self, vip: &Vip) -> bool {
@@ -249,8 +256,7 @@ impl<'a> Announcers<'a> {
     }
 
     pub(crate) fn answering(&self, vip: IpAddr) -> Vec<(NodeName, InterfaceName)> {
-        let answering = of_vip(&self.answering, vip, |(vip, ..)| *vip);
-        answering.iter().map(|(_, node, interface)| ((*node).clone(), (*interface).clone())).collect()
+        self.owners(vip).iter().map(|owner| (owner.node.clone(), owner.interface.clone())).collect()
     }
 
     /// When and why this node took the vip, if it reports that.
@@ -290,21 +296,23 @@ impl<'a> Announcers<'a> {
         all.filter(move |one| !is_both || WithheldVip::is_of_bgp(&one.why.reason) == (protocol == Protocol::Bgp))
     }
 
-    /// What the condition of this Service says about the vip.
+    /// What the condition of this Service says about the vip. A vip may be announced and still not serve this Service.
     pub(crate) fn finding_for(&self, vip: &Vip, service: &ServiceId) -> VipFinding<'a> {
-        let finding = self.finding(vip);
-        let Some(reports) = self.unserved.get(&(vip.address, service)) else { return finding };
-
-        // The report of a dead owner expires only after 40 s.
-        let owners = of_vip(&self.answering, vip.address, |(vip, ..)| *vip);
-        let is_current =
-            |one: &&Withholding<'_>| self.is_advertised(vip) || owners.iter().any(|(_, owner, _)| *owner == one.node);
-        match reports.iter().find(is_current) {
-            Some(report) if finding.status == ConditionStatus::True => {
-                found(ConditionStatus::False, Reason::named(&report.why.reason), report.why.message.clone())
-            }
-            _ => finding,
+        let of_vip = self.finding(vip);
+        if of_vip.status == ConditionStatus::True
+            && let Some(why) = self.why_unserved(vip, service)
+        {
+            return found(ConditionStatus::False, Reason::named(&why.reason), why.message.clone());
         }
+        of_vip
+    }
+
+    /// What a node reports if the vip does not serve this Service.
+    fn why_unserved(&self, vip: &Vip, service: &ServiceId) -> Option<&'a WithheldVip> {
+        let reports = self.unserved.get(&(vip.address, service))?;
+        // In Layer 2, only a present owner counts, because the report of a dead one expires only after 40 s.
+        let is_owner = |node| self.owners(vip.address).iter().any(|owner| owner.node == node);
+        reports.iter().find(|one| self.is_advertised(vip) || is_owner(one.node)).map(|one| one.why)
     }
 
     /// The state of the vip for all its Services.
@@ -360,7 +368,7 @@ impl<'a> Announcers<'a> {
     /// `None` if no node answers for the vip in Layer 2.
     fn layer2_finding(&self, vip: &Vip) -> Option<VipFinding<'a>> {
         let address = vip.address;
-        let answering = of_vip(&self.answering, address, |(vip, ..)| *vip);
+        let answering = self.owners(address);
         let first = answering.first()?;
 
         // Clients reach only the owners on their own LAN.
@@ -374,7 +382,7 @@ impl<'a> Announcers<'a> {
         }
 
         let answers = describe_owners(reached.iter().copied());
-        if let Some(finding) = self.find_missing_proxy_rules(vip, reached.iter().map(|(_, node, _)| *node), &answers) {
+        if let Some(finding) = self.find_missing_proxy_rules(vip, reached.iter().map(|owner| owner.node), &answers) {
             return Some(finding);
         }
         if let Some(Withholding { node, why: problem, .. }) = self.failed_probe(address, &reached) {
@@ -393,13 +401,13 @@ impl<'a> Announcers<'a> {
         }
 
         // An owner that has lost its route for `can_reach` answers until another node takes over.
-        let mut own_reports = self.reasons(vip, Protocol::Layer2).filter(|one| one.node == first.1);
+        let mut own_reports = self.reasons(vip, Protocol::Layer2).filter(|one| one.node == first.node);
         if let Some(report) = own_reports.find(|one| one.why.reason == Reason::InterfaceNotFound) {
             let message = format!("{answers}, but only until its speaker stops: {}", report.why.message);
             return Some(found(ConditionStatus::True, Reason::InterfaceNotFound, message));
         }
 
-        let are_all_off_subnet = reached.iter().all(|(_, node, _)| self.off_subnet.contains(&(address, node)));
+        let are_all_off_subnet = reached.iter().all(|owner| self.off_subnet.contains(&(address, owner.node)));
         if are_all_off_subnet && !self.causes.eip(vip).is_some_and(|eip| eip.names_network_of(address)) {
             // No node can see whether clients reach the address.
             let hint = "the address is outside the subnets of this interface, which is fine if clients or \
@@ -410,17 +418,17 @@ impl<'a> Announcers<'a> {
     }
 
     /// The cause if this owner answers on a LAN where clients do not look for the vip.
-    fn on_other_lan(&self, vip: &Vip, (_, node, interface): &Answering<'a>) -> Option<Found> {
-        if !self.off_subnet.contains(&(vip.address, node)) {
+    fn on_other_lan(&self, vip: &Vip, owner: &Answering<'a>) -> Option<Found> {
+        if !self.off_subnet.contains(&(vip.address, owner.node)) {
             return None;
         }
-        self.causes.on_other_lan(vip, node, interface)
+        self.causes.on_other_lan(vip, owner.node, owner.interface)
     }
 
     /// The first report of a failed probe that should have reached one of these owners.
     fn failed_probe(&self, vip: IpAddr, owners: &[&Answering<'a>]) -> Option<Withholding<'a>> {
         // The probes of a node whose hellos do not reach the owner do not reach it either.
-        let is_heard = |prober: &NodeName| owners.iter().any(|(_, owner, on)| self.causes.may_hear(owner, on, prober));
+        let is_heard = |prober| owners.iter().any(|owner| self.causes.may_hear(owner.node, owner.interface, prober));
         let reports = of_vip(&self.withheld, vip, |one| one.why.vip);
         reports.iter().find(|one| one.why.is_failed_probe() && is_heard(one.node)).copied()
     }
@@ -616,13 +624,13 @@ fn why_hidden(eip: Option<&Eip>) -> String {
 
 /// [`shown::owners`](crate::shown::owners) reads this text.
 fn describe_owners<'t>(answering: impl Iterator<Item = &'t Answering<'t>>) -> String {
-    joined(answering.map(|(_, node, nic)| format!("node {node} answers on {nic}")), ", ")
+    joined(answering.map(|owner| format!("node {} answers on {}", owner.node, owner.interface)), ", ")
 }
 
 /// The owners without those that another owner has replaced. The report of a dead node expires only after 40 s.
 fn without_replaced<'a>(answering: &[Answering<'a>], snapshot: &Snapshot) -> Vec<Answering<'a>> {
     let mut current = Vec::with_capacity(answering.len());
-    for owners in answering.chunk_by(|one, other| one.0 == other.0) {
+    for owners in answering.chunk_by(|one, other| one.vip == other.vip) {
         for owner in owners {
             if !owners.iter().any(|next| next != owner && has_replaced(next, owner, snapshot)) {
                 current.push(*owner);
@@ -632,19 +640,20 @@ fn without_replaced<'a>(answering: &[Answering<'a>], snapshot: &Snapshot) -> Vec
     current
 }
 
-/// True if the first owner has a newer claim than the second, on the same LAN.
-fn has_replaced((vip, next, next_on): &Answering<'_>, (_, old, old_on): &Answering<'_>, snapshot: &Snapshot) -> bool {
-    let Some(next) = snapshot.speakers.get(*next) else { return false };
-    let Some(old) = snapshot.speakers.get(*old) else { return false };
-    let Some(epoch) = next.epochs.get(vip) else { return false };
-    let Some(lan) = old.lans.get(*old_on) else { return false };
+/// True if `next` has a newer claim than `old`, on the same LAN.
+fn has_replaced(next: &Answering<'_>, old: &Answering<'_>, snapshot: &Snapshot) -> bool {
+    let Some(next_report) = snapshot.speakers.get(next.node) else { return false };
+    let Some(old_report) = snapshot.speakers.get(old.node) else { return false };
+    let Some(epoch) = next_report.epochs.get(&next.vip) else { return false };
+    let Some(lan) = old_report.lans.get(old.interface) else { return false };
 
     // Epochs are serial numbers (RFC 1982).
-    let is_newer = old.epochs.get(vip).is_none_or(|before| epoch.wrapping_sub(*before).cast_signed() > 0);
+    let is_newer = old_report.epochs.get(&next.vip).is_none_or(|before| epoch.wrapping_sub(*before).cast_signed() > 0);
 
     // Each LAN, and each part of a divided LAN, has its own owner and counts its own epochs.
-    let has_same_subnet = is_same_lan(old.prefixes_of(old_on), next.prefixes_of(next_on));
-    let was_beside = if has_same_subnet { !lan.may_miss(&next.node) } else { lan.may_hear_unexpected(&next.node) };
+    let has_same_subnet = is_same_lan(old_report.prefixes_of(old.interface), next_report.prefixes_of(next.interface));
+    let was_beside =
+        if has_same_subnet { !lan.may_miss(&next_report.node) } else { lan.may_hear_unexpected(&next_report.node) };
     is_newer && was_beside
 }
 

@@ -185,15 +185,15 @@ pub(crate) fn endpoint_obstacles<'a>(
     let nodes: Vec<_> = snapshot.nodes.values().collect();
     let index = NodeIndex::new(snapshot.nodes.keys());
     let preferred = vec![NodeSet::of(&nodes, |node| node.drain.is_none())];
-    let allowed =
-        holders.nodes_with_endpoint(&index, || Choices { able: NodeSet::of(&nodes, |node| is_able(node)), preferred });
-    let serving = holders.nodes_by_service(&index).find(|(one, _)| one.id == service.id);
-
-    let obstacle = |n| match (&allowed, &serving) {
-        (None, _) => Some(Obstacle::NoEndpoints),
-        (Some(allowed), _) if allowed.contains(n) => None,
-        (_, Some((_, serving))) if !serving.contains(n) => Some(Obstacle::NoLocalEndpoint),
-        _ => Some(Obstacle::SharedWithLocal),
+    let choices = || Choices { able: NodeSet::of(&nodes, |node| is_able(node)), preferred };
+    let Some(allowed) = holders.nodes_with_endpoint(&index, choices) else {
+        return snapshot.nodes.keys().map(|name| (name, Obstacle::NoEndpoints)).collect();
     };
-    snapshot.nodes.keys().zip(0..).filter_map(|(name, n)| Some((name, obstacle(n)?))).collect()
+
+    // If a node could serve this Service, another Service of the vip excludes it.
+    let of_service = holders.nodes_by_service(&index).find(|(one, _)| one.id == service.id).map(|(_, nodes)| nodes);
+    let lacks_endpoint = |n| of_service.as_ref().is_some_and(|nodes| !nodes.contains(n));
+    let obstacle = |n| if lacks_endpoint(n) { Obstacle::NoLocalEndpoint } else { Obstacle::SharedWithLocal };
+    let excluded = snapshot.nodes.keys().enumerate().filter(|(n, _)| !allowed.contains(*n));
+    excluded.map(|(n, name)| (name, obstacle(n))).collect()
 }
