@@ -226,6 +226,10 @@ pub(super) struct ServiceOutages<'a> {
 }
 
 impl<'a> ServiceOutages<'a> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.dead.is_empty() && self.avoided.is_empty()
+    }
+
     fn add(&mut self, node: &'a NodeName, outage: Option<Outage>, is_avoided: bool) {
         if let Some(outage) = outage {
             self.dead.insert(node, outage);

@@ -27,31 +27,30 @@ pub struct PodRules {
 impl PodRules {
     /// The rules that avoid the pods of these nodes. Without an outage, this reads no Service.
     #[must_use]
-    pub fn new(inputs: &RuleInputs<'_>, pods: &EndpointsMap, dead: &DeadNodes) -> Self {
-        let (mut rules, outages) = (Self::default(), dead.outages());
+    pub fn new(inputs: &RuleInputs<'_>, pods: &EndpointsMap, dead_nodes: &DeadNodes) -> Self {
+        let mut rules = Self::default();
+        let outages = dead_nodes.outages();
         let Some(masquerade_mark) = inputs.masquerade_mark.filter(|_| !outages.is_empty()) else { return rules };
 
         let mut affected = candidates(&inputs.vips_with_traffic(), pods);
-        affected.retain(|one| {
-            let ServiceOutages { dead, avoided } = dead.outages_for(one);
-            !dead.is_empty() || !avoided.is_empty()
-        });
+        affected.retain(|one| !dead_nodes.outages_for(one).is_empty());
         let contested = contested_ports(inputs.snapshot, &affected.iter().map(|one| one.vip).collect());
         let of_dead_owners = inputs.step.owners.all().filter(|(_, owner)| outages.contains_key(*owner));
-        let moved: BTreeSet<IpAddr> = of_dead_owners.map(|(vip, _)| vip).collect();
+        let moved_vips: BTreeSet<IpAddr> = of_dead_owners.map(|(vip, _)| vip).collect();
         for family in IpFamily::ALL {
             let of_family = affected.iter().copied().filter(|one| IpFamily::of(one.vip) == family);
 
             let mut ports = Vec::new();
             for one in within_limit(of_family.collect()) {
-                let outages = dead.outages_for(&one);
-                let mut of_service = one.ports(&outages, moved.contains(&one.vip));
-                of_service.retain(|port| !contested.contains(&(port.vip, port.port)));
-                if of_service.iter().any(|port| !port.living.is_empty()) {
-                    let avoided = outages.avoided.into_iter().map(|(node, outage)| (node.clone(), outage));
+                let its_outages = dead_nodes.outages_for(&one);
+                let mut its_ports = one.ports(&its_outages, moved_vips.contains(&one.vip));
+                its_ports.retain(|port| !contested.contains(&(port.vip, port.port)));
+                // A port without `living` pods only ends connections, and leaves new ones to kube-proxy.
+                if its_ports.iter().any(|port| !port.living.is_empty()) {
+                    let avoided = its_outages.avoided.into_iter().map(|(node, outage)| (node.clone(), outage));
                     rules.avoided.entry(family).or_default().extend(avoided);
                 }
-                ports.append(&mut of_service);
+                ports.append(&mut its_ports);
             }
             if !ports.is_empty() {
                 rules.failover.insert(family, PodFailover { masquerade_mark, ports });
