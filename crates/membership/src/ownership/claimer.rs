@@ -155,7 +155,7 @@ impl Claimer {
         let due = self.due_vips(members, owners);
 
         // The candidates probe these vips again, in their order.
-        for vip in self.polling.find_free(members.hearing(), prober) {
+        for vip in self.polling.find_unanswered(members.hearing(), prober) {
             self.free.insert(vip, members.awake());
         }
 

@@ -61,7 +61,7 @@ impl OwnerPolling {
     /// Continues the probes of the current vip, and goes on to the next one when they end.
     ///
     /// Returns the vips for which no node answers. They are not polled any longer.
-    pub(crate) fn find_free(&mut self, hearing: Hearing, prober: &mut Prober) -> Vec<IpAddr> {
+    pub(crate) fn find_unanswered(&mut self, hearing: Hearing, prober: &mut Prober) -> Vec<IpAddr> {
         let mut free = Vec::new();
         loop {
             if self.current.is_none_or(|vip| !self.vips.contains_key(&vip)) {
@@ -150,7 +150,7 @@ mod tests {
         let mut hearing = Hearing::default();
         for millis in (0..120_000).step_by(25) {
             prober.set_time(AwakeTime::from_millis(millis));
-            for free in polling.find_free(hearing, &mut prober) {
+            for free in polling.find_unanswered(hearing, &mut prober) {
                 assert!((0..vips).any(|n| vip(n) == free && is_silent(n)), "a node answers for {free}");
                 times.push(millis);
             }
