@@ -181,17 +181,26 @@ impl Liveness {
         is_confirmed || self.is_dead_for_single_witness(now, confidence)
     }
 
-    /// The table "A single witness" in `docs/design/membership.md` explains each wait.
+    /// A single witness cannot know whether the speaker is dead or its own link is bad. So it waits while it has a reason
+    /// to doubt itself (`docs/design/membership.md`, "A single witness").
     fn is_dead_for_single_witness(&self, now: AwakeTime, confidence: Confidence) -> bool {
         let Some(suspected_at) = self.suspected_at() else { return false };
-        let is_contradicted =
-            self.sign_of_life_at > suspected_at && now < self.sign_of_life_at + CONTRADICTION_LIFETIME;
-        // Other nodes send no fast hellos to a node that they do not hear. Only their broadcasts show that they live.
-        let waits_for_broadcast = !confidence.is_heard && now < self.sign_of_life_at + OVERDUE_AFTER;
-        let is_cleared = confidence.is_link_proven && now >= self.hello_at + PROVEN_WITNESS_DELAY;
-        if is_contradicted || waits_for_broadcast || (confidence.loses_frames && !is_cleared) {
+
+        // Another node has heard the speaker since the suspicion.
+        if self.sign_of_life_at > suspected_at && now < self.sign_of_life_at + CONTRADICTION_LIFETIME {
             return false;
         }
+        // Other nodes send no fast hellos to a node that they do not hear. Only their broadcasts show that they live.
+        if !confidence.is_heard && now < self.sign_of_life_at + OVERDUE_AFTER {
+            return false;
+        }
+        // The hellos may be among the lost frames, unless the own link works and the silence is too long for chance.
+        let is_loss_ruled_out = confidence.is_link_proven && now >= self.hello_at + PROVEN_WITNESS_DELAY;
+        if confidence.loses_frames && !is_loss_ruled_out {
+            return false;
+        }
+
+        // A third speaker gets time to become the second witness. Without one, only a refutation can still come.
         let wait = if confidence.expects_witness { SECOND_WITNESS_TIMEOUT } else { REFUTATION_TIME };
         now >= suspected_at + wait
     }

@@ -17,6 +17,8 @@ use crate::prober::{MAX_PARALLEL_SERIES, NEW_VIP_PROBE_TIME, Prober, Purpose};
 use crate::timing::{AwakeTime, CANDIDATE_DELAY, LAST_RESORT_DELAY, OFFER_CANDIDATE_DELAY, WITHDRAWN_VIP_DELAY};
 use crate::wire::claims::Claim;
 
+/// A vip is *claimable* if this node is a candidate, and no claim stands in its way. Such a vip waits in one place: in
+/// `polling` while a node answers for it, in `queued` while the prober has no room for it, and otherwise in `free`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Claimer {
     /// `None` before the first election.
@@ -27,13 +29,12 @@ pub(crate) struct Claimer {
     unrequested: BTreeSet<IpAddr>,
     /// The owner of each vip with [`Candidacy::Replaces`]. The claim of any other node counts.
     replaced: BTreeMap<IpAddr, NodeName>,
-    /// For each vip that this node may claim and no node owns: since when.
+    /// Each vip with the start of its wait.
     free: BTreeMap<IpAddr, AwakeTime>,
-    /// The same for the new vips that the prober has no room for, the next one first. Each step reads all of `free`.
+    /// The same for new vips, the next one first. They are not in `free`, because each step reads all of that.
     queued: VecDeque<(IpAddr, AwakeTime)>,
     /// The most new vips that were free together, since none was.
     backlog: usize,
-    /// The vips that would be free, but a node answers the probes for them.
     polling: OwnerPolling,
     conflicts: Conflicts,
 }
@@ -85,19 +86,20 @@ impl Claimer {
         self.free.is_empty() && self.polling.is_empty()
     }
 
-    /// Finds the free vips after a change of the election or of the owners.
+    /// Gives each claimable vip its place, after a change of the election or of the owners.
     pub(crate) fn find_free(&mut self, owners: &Owners, prober: &mut Prober) {
-        let mut free_before = std::mem::take(&mut self.free);
-        free_before.extend(self.queued.drain(..));
-
         let claimable = self.claimable_vips(owners);
         self.polling.retain(prober, |vip| claimable.contains(vip));
-        // A polled vip has an owner that answers, so it is not free.
-        for vip in claimable.into_iter().filter(|vip| !self.polling.contains(*vip)) {
-            self.free.insert(vip, free_before.get(&vip).copied().unwrap_or(prober.now()));
-        }
 
+        // A vip that waits already keeps the start of its wait.
+        let mut waits_since = std::mem::take(&mut self.free);
+        waits_since.extend(self.queued.drain(..));
+        for vip in claimable.into_iter().filter(|vip| !self.polling.contains(*vip)) {
+            self.free.insert(vip, waits_since.get(&vip).copied().unwrap_or(prober.now()));
+        }
         self.queue_new_vips(owners);
+
+        // This comes last, because a queued vip must give up its room in the prober.
         prober.retain(Purpose::Claim, |vip| self.free.contains_key(vip));
     }
 
