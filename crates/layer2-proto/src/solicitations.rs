@@ -29,7 +29,7 @@ impl Solicitations {
     }
 
     /// True if the vip may send a solicitation now, which is then counted.
-    pub fn admit(&mut self, vip: IpAddr, now: Timestamp) -> bool {
+    pub fn admit(&mut self, now: Timestamp, vip: IpAddr) -> bool {
         self.sent_at.retain(|_, at| now < *at + PERIOD);
         let has_room = self.sent_at.len() < MAX_VIPS || self.sent_at.contains_key(&vip);
         let is_admitted = has_room && self.allowed.contains(&vip);
@@ -54,8 +54,8 @@ mod tests {
 
         solicitations.allow([vip(1)].into());
 
-        assert!(solicitations.admit(vip(1), Timestamp::ZERO));
-        assert!(!solicitations.admit(vip(2), Timestamp::ZERO));
+        assert!(solicitations.admit(Timestamp::ZERO, vip(1)));
+        assert!(!solicitations.admit(Timestamp::ZERO, vip(2)));
     }
 
     #[test]
@@ -78,7 +78,7 @@ mod tests {
         for Row { name, millis, vips, admitted } in rows {
             let now = Timestamp::from_millis(millis);
 
-            assert_eq!(vips.filter(|n| solicitations.admit(vip(*n), now)).count(), admitted, "{name}");
+            assert_eq!(vips.filter(|n| solicitations.admit(now, vip(*n))).count(), admitted, "{name}");
         }
     }
 }

@@ -408,7 +408,7 @@ impl Driver {
             match output {
                 Output::Send { frame, purpose } => self.send_frame(link, frame.as_bytes(), purpose),
                 Output::SolicitRouters { frame, vip } => {
-                    let is_admitted = lock(&self.solicitations).admit(vip, now());
+                    let is_admitted = lock(&self.solicitations).admit(now(), vip);
                     if is_admitted {
                         self.send_frame(link, frame.as_bytes(), Purpose::Announcement { vip });
                     }

@@ -120,14 +120,14 @@ impl RulesMachine {
         }
     }
 
-    pub fn handle_input(&mut self, input: Input, now: Timestamp) {
+    pub fn handle_input(&mut self, now: Timestamp, input: Input) {
         match input {
-            Input::Facts(facts) => self.on_facts(facts, now),
-            Input::Frames(frames) => self.on_frames(frames, now),
-            Input::PingReplies(senders) => self.on_ping_replies(senders, now),
-            Input::PathProbes(tags) => self.on_path_probes(tags, now),
-            Input::Loaded(plan, accepted) => self.on_loaded(plan, &accepted, now),
-            Input::Checked { received, must_load } => self.on_checked(received, must_load, now),
+            Input::Facts(facts) => self.on_facts(now, facts),
+            Input::Frames(frames) => self.on_frames(now, frames),
+            Input::PingReplies(senders) => self.on_ping_replies(now, senders),
+            Input::PathProbes(tags) => self.on_path_probes(now, tags),
+            Input::Loaded(plan, accepted) => self.on_loaded(now, plan, &accepted),
+            Input::Checked { received, must_load } => self.on_checked(now, received, must_load),
         }
     }
 
@@ -204,7 +204,7 @@ impl RulesMachine {
         timers.into_iter().filter_map(|(at, timer)| Some((at?, timer))).min()
     }
 
-    fn on_facts(&mut self, facts: Facts, now: Timestamp) {
+    fn on_facts(&mut self, now: Timestamp, facts: Facts) {
         let before = std::mem::replace(&mut self.facts, facts);
         if self.facts.decision.is_none() {
             if before.decision.is_some() {
@@ -250,7 +250,7 @@ impl RulesMachine {
         self.ring_nodes = nodes;
     }
 
-    fn on_checked(&mut self, received: u64, must_load: bool, now: Timestamp) {
+    fn on_checked(&mut self, now: Timestamp, received: u64, must_load: bool) {
         if received > self.received_packets {
             self.receives_until = now + RECEIVING_FOR;
         }
@@ -261,7 +261,7 @@ impl RulesMachine {
         }
     }
 
-    fn on_frames(&mut self, frames: Vec<Frame>, now: Timestamp) {
+    fn on_frames(&mut self, now: Timestamp, frames: Vec<Frame>) {
         let mut has_node_returned = false;
         for Frame { interface, sender } in frames {
             let alive = sender.filter(|frame| self.node_macs.hear(interface.clone(), *frame, now));
@@ -324,7 +324,7 @@ impl RulesMachine {
         self.outputs.push_back(Output::Probe { interface, address, to });
     }
 
-    fn on_ping_replies(&mut self, senders: Vec<IpAddr>, now: Timestamp) {
+    fn on_ping_replies(&mut self, now: Timestamp, senders: Vec<IpAddr>) {
         let before = self.dead_nodes.outages();
         for sender in senders {
             self.dead_nodes.hear_reply(sender, now);
@@ -335,7 +335,7 @@ impl RulesMachine {
         }
     }
 
-    fn on_path_probes(&mut self, tags: Vec<ProbeTag>, now: Timestamp) {
+    fn on_path_probes(&mut self, now: Timestamp, tags: Vec<ProbeTag>) {
         for tag in tags {
             self.path_checks.hear(tag);
         }
@@ -398,7 +398,7 @@ impl RulesMachine {
         self.planned = Some(Planned { decision: Arc::clone(decision), placements, pod_rules });
     }
 
-    fn on_loaded(&mut self, plan: RulePlan, accepted: &Accepted, now: Timestamp) {
+    fn on_loaded(&mut self, now: Timestamp, plan: RulePlan, accepted: &Accepted) {
         self.observed_pods.set_loaded(accepted.pods.iter().filter_map(|family| plan.rules.get(family)), now);
         if self.dead_nodes.take_new_death() {
             self.outputs.push_back(Output::ForgetSlowPods);

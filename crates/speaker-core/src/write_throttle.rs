@@ -48,7 +48,7 @@ impl<T: PartialEq> WriteThrottle<T> {
     /// Returns the content if it must be written now. Call [`WriteThrottle::end`] after that write.
     ///
     /// `has_drifted`: the target does not have what the last successful write sent.
-    pub fn begin(&mut self, content: T, has_drifted: bool, now: Timestamp) -> Option<&T> {
+    pub fn begin(&mut self, now: Timestamp, content: T, has_drifted: bool) -> Option<&T> {
         self.waits_until = None;
         if self.writing.is_some() {
             return None;
@@ -78,7 +78,7 @@ impl<T: PartialEq> WriteThrottle<T> {
     }
 
     /// The write has ended. The error is the wait before the next attempt. Call [`WriteThrottle::begin`] again.
-    pub fn end(&mut self, outcome: Result<(), Duration>, now: Timestamp) {
+    pub fn end(&mut self, now: Timestamp, outcome: Result<(), Duration>) {
         self.written = match (self.writing.take(), outcome) {
             (Some(content), Ok(())) => Some((content, now)),
             // A write without an answer may have had its effect.
@@ -131,12 +131,12 @@ mod tests {
         ];
 
         for Step { now, content, has_drifted, begins, next_call, end } in steps {
-            let found = throttle.begin(content, has_drifted, at(now)).is_some();
+            let found = throttle.begin(at(now), content, has_drifted).is_some();
 
             assert_eq!(found, begins, "{content} after {now} s");
             assert_eq!(throttle.poll_timeout(), next_call.map(at), "{content} after {now} s");
 
-            end.into_iter().for_each(|outcome| throttle.end(outcome, at(now)));
+            end.into_iter().for_each(|outcome| throttle.end(at(now), outcome));
         }
     }
 
@@ -147,8 +147,8 @@ mod tests {
         let mut writers = Vec::new();
         for now in 0..200 {
             for (name, throttle, runs) in [("new", &mut new, 100..200), ("old", &mut old, 0..110)] {
-                if runs.contains(&now) && throttle.begin((), writers.last() != Some(&name), at(now)).is_some() {
-                    throttle.end(Ok(()), at(now));
+                if runs.contains(&now) && throttle.begin(at(now), (), writers.last() != Some(&name)).is_some() {
+                    throttle.end(at(now), Ok(()));
                     writers.push(name);
                 }
             }

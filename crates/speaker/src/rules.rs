@@ -176,11 +176,11 @@ impl RulesLoop {
             // The facts come first, because a frame or a timer can cause a load.
             if matches!(wake, Wake::Facts) || self.has_unread_facts() {
                 let facts = self.read_facts();
-                self.machine.handle_input(Input::Facts(facts), clock::now());
+                self.machine.handle_input(clock::now(), Input::Facts(facts));
                 self.run_outputs().await;
             }
             if let Wake::Frame(frame) = wake {
-                self.machine.handle_input(Input::Frames(vec![frame]), clock::now());
+                self.machine.handle_input(clock::now(), Input::Frames(vec![frame]));
                 self.run_outputs().await;
             }
             self.run_due_timers().await;
@@ -224,7 +224,7 @@ impl RulesLoop {
     async fn run_outputs(&mut self) {
         while let Some(output) = self.machine.poll_output() {
             if let Some(answer) = self.run_output(output).await {
-                self.machine.handle_input(answer, clock::now());
+                self.machine.handle_input(clock::now(), answer);
             }
         }
         self.close_unused_sockets();

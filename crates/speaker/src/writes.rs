@@ -128,7 +128,7 @@ impl History {
             Ok(status) => {
                 (self.sent, self.unknown, self.problem) = (status.map(Arc::new), 0, Warning::default());
                 self.backoff.succeeded();
-                return self.throttle.end(Ok(()), clock::now());
+                return self.throttle.end(clock::now(), Ok(()));
             }
             Err(Failure::Refused(message)) => (Some(message), REFUSED_RETRY),
             Err(Failure::Unknown(message)) => {
@@ -143,7 +143,7 @@ impl History {
         {
             warn!(object = target.name(), error = message, "cannot write this node's state; trying again later");
         }
-        self.throttle.end(Err(self.backoff.failed() + extra_wait), clock::now());
+        self.throttle.end(clock::now(), Err(self.backoff.failed() + extra_wait));
     }
 }
 
@@ -178,7 +178,7 @@ impl Writes {
         for (target, content) in wanted {
             let mut history = before.remove(&target).unwrap_or_else(|| History::new(&target));
             let has_drifted = corrects_drift && history.has_drifted(self.places.stored(&target));
-            if let Some(content) = history.throttle.begin(content, has_drifted, clock::now()).cloned() {
+            if let Some(content) = history.throttle.begin(clock::now(), content, has_drifted).cloned() {
                 let places = Arc::clone(&self.places);
                 let target = target.clone();
                 self.tasks.spawn(async move { (target, places.write(content).await) });

@@ -160,14 +160,14 @@ impl Failure {
     }
 
     fn input(&mut self, input: Input) {
-        self.machine.handle_input(input, self.now);
+        self.machine.handle_input(self.now, input);
         self.run_outputs();
     }
 
     fn run_outputs(&mut self) {
         while let Some(output) = self.machine.poll_output() {
             if let Some(answer) = self.run_output(output) {
-                self.machine.handle_input(answer, self.now);
+                self.machine.handle_input(self.now, answer);
             }
         }
     }

@@ -50,7 +50,7 @@ fn a_hand_over_ends_pod_failover_at_once_and_the_other_tables_after_15_seconds()
 #[test]
 fn a_speaker_that_has_never_decided_does_not_stand_by() {
     let mut machine = machine(ConnectionDraining::Auto);
-    machine.handle_input(Input::Facts(Facts::default()), Timestamp::ZERO);
+    machine.handle_input(Timestamp::ZERO, Input::Facts(Facts::default()));
     assert_eq!(machine.poll_output(), None);
 }
 
@@ -101,7 +101,7 @@ fn a_node_counts_as_receiving_for_30_seconds_after_a_forwarded_packet() {
     ];
 
     for Check { second, received, is_receiving } in checks {
-        machine.handle_input(Input::Checked { received, must_load: false }, ironlb_testkit::seconds(second));
+        machine.handle_input(ironlb_testkit::seconds(second), Input::Checked { received, must_load: false });
 
         assert_eq!(machine.status().is_receiving, is_receiving, "at {second} s");
     }
@@ -124,12 +124,12 @@ fn a_node_reports_that_it_forwards_only_if_the_kernel_lets_it() {
     for Row { name, kernel, forwards } in rows {
         let (mut failure, mut machine) = (Failure::new(3), machine(ConnectionDraining::Auto));
         ironlb_testkit::site::make_foreign(&mut failure.node.site, "s0");
-        machine.handle_input(Input::Facts(failure.facts()), Timestamp::ZERO);
+        machine.handle_input(Timestamp::ZERO, Input::Facts(failure.facts()));
         let Some(Output::Load(plan)) = machine.poll_output() else { panic!("{name}: no load") };
         let mut answer = Accepted::all_of(&plan);
         kernel(&mut answer);
 
-        machine.handle_input(Input::Loaded(plan, answer), Timestamp::ZERO);
+        machine.handle_input(Timestamp::ZERO, Input::Loaded(plan, answer));
 
         assert_eq!(machine.status().forwards.contains(&IpFamily::V4), forwards, "{name}");
         assert_eq!(machine.status().forwards_awaited, forwards, "{name}");

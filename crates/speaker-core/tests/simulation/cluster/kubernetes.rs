@@ -126,10 +126,10 @@ impl Cluster {
         let (process, stored) = (&mut self.processes[pid], &mut self.nodes[node as usize].report);
         let Some(decision) = process.decision.as_ref().filter(|_| process.works()) else { return };
         let is_falsified = decision.kept.is_some() && stored.as_ref() != Some(&decision.report.shared);
-        let Some(report) = process.report.begin(decision.report.shared.clone(), is_falsified, now).cloned() else {
+        let Some(report) = process.report.begin(now, decision.report.shared.clone(), is_falsified).cloned() else {
             return;
         };
-        process.report.end(if is_reached { Ok(()) } else { Err(Duration::ZERO) }, now);
+        process.report.end(now, if is_reached { Ok(()) } else { Err(Duration::ZERO) });
         if is_reached {
             let summary = ironlb_model::SpeakerSummary::from(&*stored.insert(report));
             if self.site.speakers.get(&name).is_none_or(|before| **before != summary) {

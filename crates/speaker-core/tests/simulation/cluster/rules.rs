@@ -105,7 +105,7 @@ impl Cluster {
         let Process { decision, pods, rules, .. } = &mut self.processes[pid];
         let decision = decision.as_ref().map(|decision| Arc::new(decision.for_rules()));
         let facts = Facts { decision, pods: pods.clone(), proxy: PROXY, ..Facts::default() };
-        rules.machine.handle_input(Input::Facts(facts), now);
+        rules.machine.handle_input(now, Input::Facts(facts));
         self.run_rule_outputs(pid);
     }
 
@@ -132,7 +132,7 @@ impl Cluster {
         if machine.poll_timeout().is_some_and(|at| at <= now) {
             machine.handle_timeout(now);
         } else {
-            machine.handle_input(Input::Frames(take(frames)), now);
+            machine.handle_input(now, Input::Frames(take(frames)));
         }
         self.run_rule_outputs(pid);
     }
@@ -143,7 +143,7 @@ impl Cluster {
         let now = self.local(node);
         while let Some(output) = self.processes[pid].rules.machine.poll_output() {
             if let Some(answer) = self.run_rule_output(pid, output) {
-                self.processes[pid].rules.machine.handle_input(answer, now);
+                self.processes[pid].rules.machine.handle_input(now, answer);
             }
         }
         self.publish_rule_status(pid);
