@@ -126,19 +126,35 @@ impl Pair {
     }
 }
 
-fn config(tx: u32, rx: u32, mult: u8) -> Config {
+struct Timers {
+    tx_ms: u32,
+    rx_ms: u32,
+    detect_mult: u8,
+}
+
+const FAST: Timers = Timers { tx_ms: 50, rx_ms: 50, detect_mult: 3 };
+
+fn config(Timers { tx_ms, rx_ms, detect_mult }: Timers) -> Config {
     let interval = |millis| Interval::from_millis(millis).unwrap();
-    let config = Config::single_hop(interval(tx), NonZeroU8::new(mult).unwrap());
-    Config { required_min_rx: interval(rx), ..config }
+    let config = Config::single_hop(interval(tx_ms), NonZeroU8::new(detect_mult).unwrap());
+    Config { required_min_rx: interval(rx_ms), ..config }
 }
 
 fn any_config() -> impl Strategy<Value = Config> {
     let millis = || prop_oneof![Just(10_u32), Just(50), Just(100), Just(300), Just(1000), 10..2000_u32];
-    (millis(), millis(), 1..6_u8).prop_map(|(tx, rx, mult)| config(tx, rx, mult))
+    (millis(), millis(), 1..6_u8).prop_map(|(tx_ms, rx_ms, detect_mult)| config(Timers { tx_ms, rx_ms, detect_mult }))
+}
+
+/// How long a test waits for the session to go down.
+#[derive(Clone, Copy, PartialEq)]
+enum Limit {
+    DetectionTime,
+    /// Wrong on purpose.
+    HalfOfDetectionTime,
 }
 
 /// All packets to end 0 are lost. End 0 must detect this within the Detection Time, and not much earlier.
-fn check_silence(configs: [Config; 2], seed: u64, faulty: bool) -> Result<(), TestCaseError> {
+fn check_silence(configs: [Config; 2], seed: u64, limit: Limit) -> Result<(), TestCaseError> {
     let cut = std::rc::Rc::new(std::cell::Cell::new(false));
     let line = cut.clone();
     let mut pair = Pair::new(configs, seed, move |_, to| line.get() && to == 0);
@@ -149,7 +165,7 @@ fn check_silence(configs: [Config; 2], seed: u64, faulty: bool) -> Result<(), Te
     let before = pair.changes.len();
     cut.set(true);
     let silent_from = pair.now;
-    pair.run(if faulty { promised / 2 } else { promised } + 2 * MILLISECOND);
+    pair.run(if limit == Limit::HalfOfDetectionTime { promised / 2 } else { promised } + 2 * MILLISECOND);
     let down = pair.changes.get(before..).unwrap_or_default().iter().find(|change| change.end == 0);
     let took = down.map(|change| change.at.since(silent_from));
     prop_assert!(took.is_some_and(|took| took <= promised + MILLISECOND), "{took:?} of {promised:?}");
@@ -171,7 +187,7 @@ proptest! {
     fn lossless_session_stays_up_and_detects_silence_in_time(
         first in any_config(), second in any_config(), seed in any::<u64>()
     ) {
-        check_silence([first, second], seed, false)?;
+        check_silence([first, second], seed, Limit::DetectionTime)?;
     }
 
     #[test]
@@ -191,7 +207,7 @@ proptest! {
     fn intervals_change_without_a_flap(
         configs in proptest::collection::vec((any_config(), 0..2_usize, 0..3000_u64), 1..8), seed in any::<u64>()
     ) {
-        let mut pair = Pair::new([config(50, 50, 3), config(50, 50, 3)], seed, |_, _| false);
+        let mut pair = Pair::new([config(FAST), config(FAST)], seed, |_, _| false);
         pair.bring_up();
 
         for (changed, end, wait) in &configs {
@@ -219,7 +235,7 @@ proptest! {
             state ^= state << 17;
             state % 100 < percent
         };
-        let mut pair = Pair::new([config(50, 50, 3), config(100, 20, 4)], seed, loses);
+        let mut pair = Pair::new([config(FAST), config(Timers { tx_ms: 100, rx_ms: 20, detect_mult: 4 })], seed, loses);
 
         pair.run(Duration::from_secs(60));
 
@@ -233,14 +249,16 @@ proptest! {
 
 #[test]
 fn silence_check_detects_a_wrong_limit() {
-    assert!(check_silence([config(50, 50, 3), config(50, 50, 3)], 5, true).is_err());
+    let seed = 5;
+
+    assert!(check_silence([config(FAST), config(FAST)], seed, Limit::HalfOfDetectionTime).is_err());
 }
 
 #[test]
 fn session_survives_fewer_lost_packets_than_the_multiplier() {
     // Two of three packets are lost. Packets follow each other after 75 to 100 % of 50 ms, so three gaps fit into
     // 150 ms.
-    let mut pair = Pair::new([config(50, 50, 3), config(50, 50, 3)], 9, |_, _| false);
+    let mut pair = Pair::new([config(FAST), config(FAST)], 9, |_, _| false);
     pair.bring_up();
     pair.run(Duration::from_secs(1));
 
@@ -257,7 +275,7 @@ fn session_survives_fewer_lost_packets_than_the_multiplier() {
 #[test]
 fn session_comes_up_at_once_and_then_sends_fast() {
     for seed in 0..50 {
-        let mut pair = Pair::new([config(50, 50, 3), config(50, 50, 3)], seed, |_, _| false);
+        let mut pair = Pair::new([config(FAST), config(FAST)], seed, |_, _| false);
         pair.bring_up();
         assert!(pair.now.since(Timestamp::from_millis(1000)) <= 20 * MILLISECOND, "both ends send at once");
         let second = pair.now + Duration::from_secs(1);
@@ -270,7 +288,7 @@ fn session_comes_up_at_once_and_then_sends_fast() {
 
 #[test]
 fn admin_down_reaches_the_peer_as_admin_down() {
-    let mut pair = Pair::new([config(50, 50, 3), config(50, 50, 3)], 1, |_, _| false);
+    let mut pair = Pair::new([config(FAST), config(FAST)], 1, |_, _| false);
     pair.bring_up();
     pair.run(Duration::from_secs(1));
 
@@ -285,12 +303,12 @@ fn admin_down_reaches_the_peer_as_admin_down() {
 #[test]
 fn restarted_end_is_up_again_within_two_seconds() {
     for seed in 0..50 {
-        let mut pair = Pair::new([config(50, 50, 3), config(50, 50, 3)], seed, |_, _| false);
+        let mut pair = Pair::new([config(FAST), config(FAST)], seed, |_, _| false);
         pair.bring_up();
         pair.run(Duration::from_secs(5));
 
         let now = pair.now;
-        pair.ends[1] = Session::new(now, Discriminator::new(77).unwrap(), config(50, 50, 3), seed);
+        pair.ends[1] = Session::new(now, Discriminator::new(77).unwrap(), config(FAST), seed);
         pair.drain();
         pair.run(Duration::from_secs(2));
 

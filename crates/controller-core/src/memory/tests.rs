@@ -146,18 +146,33 @@ fn write_that_keeps_failing_is_reported_with_the_message_of_the_server() {
     assert_eq!(reported, [false, false, true, false, false, false]);
 }
 
+/// In milliseconds. The first back-off lasts from 200 to 300 ms.
+const CONFLICT_AT: u64 = 0;
+const DURING_BACK_OFF: u64 = CONFLICT_AT + 1;
+const AFTER_BACK_OFF: u64 = CONFLICT_AT + 400;
+
+fn after_a_conflict() -> TestCluster {
+    let mut cluster = TestCluster::new();
+    let id = cluster.patch(CONFLICT_AT).expect("an address");
+    cluster.answer(id, WriteOutcome::Conflict, CONFLICT_AT);
+    cluster
+}
+
 #[test]
 fn write_after_a_conflict_waits_only_for_the_new_version() {
-    let mut cluster = TestCluster::new();
-    let id = cluster.patch(0).expect("an address");
-    cluster.answer(id, WriteOutcome::Conflict, 1);
-    assert_eq!(cluster.patch(2), None);
-    cluster.show(|s| s.version = ResourceVersion(2));
-    assert!(cluster.patch(3).is_some());
-    let mut cluster = TestCluster::new();
-    let id = cluster.patch(0).expect("an address");
-    cluster.answer(id, WriteOutcome::Conflict, 1);
-    assert!(cluster.patch(400).is_some(), "the write is retried even without an event from the watch");
+    let mut cluster = after_a_conflict();
+    assert_eq!(cluster.patch(DURING_BACK_OFF), None);
+
+    cluster.show(|service| service.version = ResourceVersion(service.version.0 + 1));
+
+    assert!(cluster.patch(DURING_BACK_OFF).is_some());
+}
+
+#[test]
+fn write_after_a_conflict_is_retried_without_a_new_version() {
+    let mut cluster = after_a_conflict();
+
+    assert!(cluster.patch(AFTER_BACK_OFF).is_some());
 }
 
 #[test]

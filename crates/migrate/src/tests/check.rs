@@ -9,24 +9,52 @@ use ironlb_translate as translate;
 use super::*;
 use crate::check::{Record, Row, after, applied_objects, before, interfaces, suppose, wider_exposure};
 
-/// Reads `NAMESPACE/NAME PORT HELD REQUESTED`. A dash is no address, and `key` is a sharing key in place of the
-/// request.
-fn service(line: &&str) -> Arc<Service> {
-    let [namespace, name, port, held, requested] = line.split(['/', ' ']).collect::<Vec<_>>()[..] else {
-        panic!("{line}")
-    };
-    let given = |address: &str| Some(address.to_owned()).filter(|address| address != "-" && address != "key");
-    let key = (requested == "key").then(|| json!({"metallb.universe.tf/allow-shared-ip": "k"}));
+/// A Service under MetalLB.
+#[derive(Clone, Copy)]
+struct TestService {
+    /// `NAMESPACE/NAME`.
+    id: &'static str,
+    port: u16,
+    held: Option<&'static str>,
+    requested: Option<&'static str>,
+    has_sharing_key: bool,
+}
+
+const fn pending(id: &'static str) -> TestService {
+    TestService { id, port: 1, held: None, requested: None, has_sharing_key: false }
+}
+
+const fn holding(id: &'static str, address: &'static str) -> TestService {
+    TestService { held: Some(address), ..pending(id) }
+}
+
+impl TestService {
+    const fn requesting(self, address: &'static str) -> Self {
+        Self { requested: Some(address), ..self }
+    }
+
+    const fn on_port(self, port: u16) -> Self {
+        Self { port, ..self }
+    }
+
+    const fn with_sharing_key(self) -> Self {
+        Self { has_sharing_key: true, ..self }
+    }
+}
+
+fn service(&TestService { id, port, held, requested, has_sharing_key }: &TestService) -> Arc<Service> {
+    let (namespace, name) = id.split_once('/').unwrap();
+    let key = has_sharing_key.then(|| json!({"metallb.universe.tf/allow-shared-ip": "k"}));
     let object = json!({
         "metadata": {"namespace": namespace, "name": name, "annotations": key},
-        "spec": {"type": "LoadBalancer", "ipFamilies": ["IPv4"], "ports": [{"port": parsed(port)}], "loadBalancerIP": given(requested)},
-        "status": {"loadBalancer": {"ingress": given(held).map(|ip| [json!({"ip": ip})])}},
+        "spec": {"type": "LoadBalancer", "ipFamilies": ["IPv4"], "ports": [{"port": port}], "loadBalancerIP": requested},
+        "status": {"loadBalancer": {"ingress": held.map(|ip| [json!({"ip": ip})])}},
     });
     Arc::new(translate::service(&serde_json::from_value(object).unwrap()).0)
 }
 
 /// A cluster with these Services, and the Eips that the conversion makes. It has seen the Services `seen`.
-fn snapshot(lines: &[&str], seen: &[&str], services: &[&str]) -> Snapshot {
+fn snapshot(lines: &[&str], seen: &[TestService], services: &[TestService]) -> Snapshot {
     let cluster = Cluster { services: Some(seen.iter().map(service).collect()), ..Cluster::default() };
     let services = services
         .iter()
@@ -59,7 +87,15 @@ fn new_services_follow_the_order_of_metallb_but_never_leave_their_bound_pools() 
         "IPAddressPool e-empty-allocation {addresses: [10.0.5.1/32], serviceAllocation: {}}",
         "IPAddressPool f-only-priority {addresses: [10.0.6.1/32], serviceAllocation: {priority: 60}}",
     ];
-    let services = ["t/a 1 - -", "t/b 1 - -", "t/c 1 - -", "u/a 1 - -", "u/b 1 - -", "u/c 1 - -", "u/d 1 - 10.0.4.1"];
+    let services = [
+        pending("t/a"),
+        pending("t/b"),
+        pending("t/c"),
+        pending("u/a"),
+        pending("u/b"),
+        pending("u/c"),
+        pending("u/d").requesting("10.0.4.1"),
+    ];
 
     let plan = plan(&snapshot(&pools, &[], &services), &Overlay::default());
 
@@ -71,8 +107,15 @@ fn new_services_follow_the_order_of_metallb_but_never_leave_their_bound_pools() 
 #[test]
 fn service_that_its_pool_refuses_is_a_warning_that_hides_no_error() {
     let pool = ["IPAddressPool p {addresses: [192.0.2.0/24], serviceAllocation: {namespaces: [other]}}"];
-    let mut site =
-        snapshot(&pool, &[], &["a/x 1 192.0.2.7 -", "a/y 1 192.0.2.8 10.9.9.9", "a/z 1 192.0.2.9 192.0.2.9"]);
+    let mut site = snapshot(
+        &pool,
+        &[],
+        &[
+            holding("a/x", "192.0.2.7"),
+            holding("a/y", "192.0.2.8").requesting("10.9.9.9"),
+            holding("a/z", "192.0.2.9").requesting("192.0.2.9"),
+        ],
+    );
     site.namespaces.insert("a".into(), Arc::new(Namespace { name: "a".into(), labels: Labels::default() }));
 
     let rows = before(&Record::default().renewed(&site, None), site);
@@ -84,7 +127,7 @@ fn service_that_its_pool_refuses_is_a_warning_that_hides_no_error() {
 #[test]
 fn address_of_a_family_without_source_ranges_fails_the_check() {
     for (range, wanted) in [("2001:db8::/32", "AT RISK: SourceRangesIncomplete"), ("192.0.2.0/24", "same")] {
-        let mut site = snapshot(&[POOL], &[], &["a/x 1 192.0.2.7 -"]);
+        let mut site = snapshot(&[POOL], &[], &[holding("a/x", "192.0.2.7")]);
         for service in site.services.values_mut() {
             Arc::make_mut(service).source_ranges = Some([range.parse().unwrap()].into());
         }
@@ -97,24 +140,28 @@ fn address_of_a_family_without_source_ranges_fails_the_check() {
 
 #[test]
 fn before_the_migration_each_change_is_named() {
-    const SHARED: [&str; 2] = ["a/x 1 192.0.2.1 192.0.2.1", "b/x 2 192.0.2.1 192.0.2.1"];
-    const KEYED: [&str; 2] = ["a/x 1 192.0.2.1 key", "b/x 2 192.0.2.1 key"];
-    type Texts<'a> = &'a [&'a str];
-    let table: &[(&str, Texts<'_>, Texts<'_>, Texts<'_>)] = &[
+    const SHARED: [TestService; 2] = [
+        holding("a/x", "192.0.2.1").requesting("192.0.2.1"),
+        holding("b/x", "192.0.2.1").on_port(2).requesting("192.0.2.1"),
+    ];
+    const KEYED: [TestService; 2] =
+        [holding("a/x", "192.0.2.1").with_sharing_key(), holding("b/x", "192.0.2.1").on_port(2).with_sharing_key()];
+    type Services<'a> = &'a [TestService];
+    let table: &[(&str, Services<'_>, Services<'_>, &[&str])] = &[
         ("shared by key", &KEYED, &KEYED, &["same, shared by 2", "same, shared by 2"]),
         (
             "held, pending and refused",
             &[],
-            &["a/x 1 192.0.2.7 -", "a/y 1 - -", "a/z 1 - 10.9.9.9"],
+            &[holding("a/x", "192.0.2.7"), pending("a/y"), pending("a/z").requesting("10.9.9.9")],
             &["same", "gets a new", "still has no"],
         ),
-        ("address outside the pool", &[], &["a/x 1 10.9.9.9 -"], &["ADDRESS CHANGES"]),
-        ("request outside the pool", &[], &["a/x 1 192.0.2.7 10.9.9.9"], &["AT RISK"]),
+        ("address outside the pool", &[], &[holding("a/x", "10.9.9.9")], &["ADDRESS CHANGES"]),
+        ("request outside the pool", &[], &[holding("a/x", "192.0.2.7").requesting("10.9.9.9")], &["AT RISK"]),
         ("shared across namespaces without a key", &SHARED, &SHARED, &["SHARING CHANGES", "SHARING CHANGES"]),
         (
             "a pending Service joins",
             &[],
-            &[SHARED[0], "a/y 2 - 192.0.2.1"],
+            &[SHARED[0], pending("a/y").on_port(2).requesting("192.0.2.1")],
             &["SHARING CHANGES: a/y joins 192.0.2.1", "gets a new"],
         ),
         ("sharing began after the conversion", &[], &KEYED, &["SHARING CHANGES", "SHARING CHANGES"]),
@@ -139,7 +186,7 @@ fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
     struct Case {
         what: &'static str,
         aggregation_length: u8,
-        seen: Option<(&'static str, Policy)>,
+        seen: Option<(TestService, Policy)>,
         loss: Option<&'static str>,
     }
     let cases = [
@@ -147,27 +194,27 @@ fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
         Case {
             what: "policy Local",
             aggregation_length: 24,
-            seen: Some(("a/x 1 192.0.2.7 -", Policy::Local)),
+            seen: Some((holding("a/x", "192.0.2.7"), Policy::Local)),
             loss: Some("affects a/x"),
         },
         Case {
             what: "policy Cluster",
             aggregation_length: 24,
-            seen: Some(("a/x 1 192.0.2.7 -", Policy::Cluster)),
+            seen: Some((holding("a/x", "192.0.2.7"), Policy::Cluster)),
             loss: None,
         },
         Case {
             what: "another pool",
             aggregation_length: 24,
-            seen: Some(("a/x 1 10.9.9.9 -", Policy::Local)),
+            seen: Some((holding("a/x", "10.9.9.9"), Policy::Local)),
             loss: None,
         },
         Case { what: "no aggregate", aggregation_length: 32, seen: None, loss: None },
     ];
 
     for Case { what, aggregation_length, seen, loss } in cases {
-        let services = seen.map(|(line, traffic_policy)| {
-            vec![Arc::new(Service { traffic_policy, ..Arc::unwrap_or_clone(service(&line)) })]
+        let services = seen.map(|(one, traffic_policy)| {
+            vec![Arc::new(Service { traffic_policy, ..Arc::unwrap_or_clone(service(&one)) })]
         });
         let routed = format!("BGPAdvertisement b {{aggregationLength: {aggregation_length}}}");
         let text = yaml(&[POOL, PEER, &routed, &speaker("", "0.15.2", &[])]);
@@ -196,7 +243,7 @@ fn only_a_loss_that_widens_exposure_fails_the_check_until_it_is_accepted() {
         (&["BGP aggregationLength: 24", "BGP communities: ['65535:65281']"], None),
         (&["BGP aggregationLength: 24", "BGP communities: ['65535:65281'], peers: [s]"], Some("peer r gets a host")),
     ];
-    let mut local = service(&"a/x 1 192.0.2.7 -");
+    let mut local = service(&holding("a/x", "192.0.2.7"));
     Arc::make_mut(&mut local).traffic_policy = ironlb_model::TrafficPolicy::Local;
     let cluster = Cluster { services: Some(vec![local]), ..Cluster::default() };
 
@@ -251,8 +298,8 @@ fn a_lost_aggregate_widens_exposure_for_a_peer_that_gets_no_host_routes() {
 
 #[test]
 fn the_record_survives_a_cleared_status() {
-    let record = Record::default().renewed(&snapshot(&[POOL], &[], &["a/x 1 192.0.2.7 -"]), None);
-    let cleared = snapshot(&[POOL], &[], &["a/x 1 - -"]);
+    let record = Record::default().renewed(&snapshot(&[POOL], &[], &[holding("a/x", "192.0.2.7")]), None);
+    let cleared = snapshot(&[POOL], &[], &[pending("a/x")]);
     assert_eq!(Record::parse(&record.renewed(&cleared, None).text()), Ok(record.clone()));
     assert_rows("cleared status", &before(&record, cleared), &["ADDRESS CHANGES"]);
     assert_eq!(Record::parse("# x\na/x nothing"), Err(2));
@@ -265,19 +312,22 @@ fn after_the_migration_each_address_must_be_the_same_and_announced() {
     let withholds = |reason| json!({"withheld": [{"vip": "192.0.2.7", "reason": reason, "message": "m"}]});
 
     for (row, service, status, wanted) in [
-        ("announced", "a/x 1 192.0.2.7 -", json!({"layer2": answers}), "same, announced"),
-        ("no report", "a/x 1 192.0.2.7 -", json!({}), "NOT ANNOUNCED"),
-        ("no endpoints", "a/x 1 192.0.2.7 -", withholds("NoEndpoints"), "same, no announcement"),
-        ("another address", "a/x 1 192.0.2.8 -", json!({"layer2": answers}), "ADDRESS CHANGED"),
-        ("no address", "a/x 1 - -", json!({}), "ADDRESS CHANGED"),
-        ("deleted", "a/y 1 192.0.2.7 -", json!({"layer2": answers}), "GONE"),
+        ("announced", holding("a/x", "192.0.2.7"), json!({"layer2": answers}), "same, announced"),
+        ("no report", holding("a/x", "192.0.2.7"), json!({}), "NOT ANNOUNCED"),
+        ("no endpoints", holding("a/x", "192.0.2.7"), withholds("NoEndpoints"), "same, no announcement"),
+        ("another address", holding("a/x", "192.0.2.8"), json!({"layer2": answers}), "ADDRESS CHANGED"),
+        ("no address", pending("a/x"), json!({}), "ADDRESS CHANGED"),
+        ("deleted", holding("a/y", "192.0.2.7"), json!({"layer2": answers}), "GONE"),
     ] {
         let snapshot = with_speaker(snapshot(&[POOL, "L2Advertisement l {}"], &[], &[service]), status);
 
         assert_rows(row, &after(&record, &snapshot), &[wanted]);
     }
 
-    let joined = ["a/x 1 192.0.2.7 192.0.2.7", "a/new 2 192.0.2.7 192.0.2.7"];
+    let joined = [
+        holding("a/x", "192.0.2.7").requesting("192.0.2.7"),
+        holding("a/new", "192.0.2.7").on_port(2).requesting("192.0.2.7"),
+    ];
     let snapshot =
         with_speaker(snapshot(&[POOL, "L2Advertisement l {}"], &joined, &joined), json!({"layer2": answers}));
     assert_rows("a new Service joins", &after(&record, &snapshot), &["SHARING CHANGED: a/new joins"]);
@@ -286,7 +336,7 @@ fn after_the_migration_each_address_must_be_the_same_and_announced() {
 #[test]
 fn service_that_metallb_hides_too_is_shown_and_is_no_problem() {
     let objects = [POOL, "L2Advertisement l {serviceSelectors: [matchLabels: {a: x}]}"];
-    let snapshot = snapshot(&objects, &[], &["a/x 1 192.0.2.7 -"]);
+    let snapshot = snapshot(&objects, &[], &[holding("a/x", "192.0.2.7")]);
     let record = Record::parse("a/x 192.0.2.7").unwrap();
 
     let lines = applied_objects(&record, &snapshot, &of_files(&[("f.yaml", &yaml(&objects))], None), true);
@@ -298,7 +348,7 @@ fn service_that_metallb_hides_too_is_shown_and_is_no_problem() {
 #[test]
 fn after_the_migration_a_hidden_address_needs_no_announcement() {
     let objects = [POOL, PEER, "BGPAdvertisement b {serviceSelectors: [matchLabels: {a: x}]}"];
-    let snapshot = with_speaker(snapshot(&objects, &[], &["a/x 1 192.0.2.7 -"]), json!({}));
+    let snapshot = with_speaker(snapshot(&objects, &[], &[holding("a/x", "192.0.2.7")]), json!({}));
 
     let rows = after(&Record::parse("a/x 192.0.2.7").unwrap(), &snapshot);
 
@@ -329,7 +379,8 @@ fn after_the_migration_each_router_must_have_a_session() {
 
     for Case { what, peers, is_s_disabled, wanted } in cases {
         let routed = format!("BGPAdvertisement b {{peers: [{peers}]}}");
-        let mut snapshot = snapshot(&[POOL, "L2Advertisement l {}", &routed, PEER], &[], &["a/x 1 192.0.2.7 -"]);
+        let mut snapshot =
+            snapshot(&[POOL, "L2Advertisement l {}", &routed, PEER], &[], &[holding("a/x", "192.0.2.7")]);
         for name in ["r", "s"] {
             let conf = json!({"peerAs": 2, "neighborAddress": "10.0.0.1", "adminDown": name == "s" && is_s_disabled});
             let peer = serde_json::from_value(json!({"metadata": {"name": name}, "spec": {"conf": conf}})).unwrap();
@@ -396,7 +447,7 @@ fn a_pool_outside_the_subnets_needs_an_interface_if_a_node_has_several() {
 fn an_installation_without_the_class_of_metallb_fails_the_check() {
     let converted = of_lines(&[POOL, &speaker("", "0.15.2", &["--lb-class=c"])]);
     let mut planned = snapshot(&[POOL], &[], &[]);
-    let mut with_class = service(&"a/x 1 192.0.2.7 -");
+    let mut with_class = service(&holding("a/x", "192.0.2.7"));
     Arc::make_mut(&mut with_class).load_balancer_class = Some("c".into());
     planned.services.insert(with_class.id.clone(), with_class);
     let mut installed = planned.clone();

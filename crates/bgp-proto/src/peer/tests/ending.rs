@@ -5,6 +5,9 @@ use super::*;
 use crate::codec::{Capability, keepalive};
 use crate::{FamilyConfig, HoldTime, Timing};
 
+/// The code and subcode of "Other Configuration Change" (RFC 4486 section 4).
+const CEASE_FOR_CONFIGURATION_CHANGE: (u8, u8) = (6, 6);
+
 #[test]
 fn notification_is_not_answered_with_a_notification() {
     for session in [
@@ -79,7 +82,7 @@ fn final_stop_is_a_hard_reset_if_both_sides_sent_the_n_bit() {
 
 #[test]
 fn reconnect_sends_a_cease_only_without_graceful_restart() {
-    for (config, sent) in [(config(), Some((6, 6))), (restarting(false), None)] {
+    for (config, sent) in [(config(), Some(CEASE_FOR_CONFIGURATION_CHANGE)), (restarting(false), None)] {
         let (mut test, first) = TestPeer::established(config, &restarting_open(false));
         test.put(Input::Reconnect);
         assert_eq!(test.notification_codes(), sent);
@@ -106,7 +109,7 @@ fn only_changes_of_the_open_end_the_session() {
 
     let shorter = Timing { hold: HoldTime::new(9).expect("a valid hold time"), ..Timing::default() };
     test.put(Input::Configure(Box::new(Config { timing: shorter, ..config() })));
-    assert_eq!(test.notification_codes(), Some((6, 6)));
+    assert_eq!(test.notification_codes(), Some(CEASE_FOR_CONFIGURATION_CHANGE));
     assert!(test.is_closed(connection));
     assert_eq!(test.peer.state(), State::Connect);
 }
@@ -177,10 +180,24 @@ fn edit_ends_the_routes_if_the_next_session_does_not_replace_them() {
 
 #[test]
 fn edit_sends_a_cease_unless_both_sides_have_graceful_restart() {
-    for (ours, theirs) in [(restarting(false), their_open(1)), (config(), restarting_open(false))] {
+    const N_BIT: bool = false;
+    const OTHER_RESTART_SECONDS: u16 = 60;
+    struct Row {
+        name: &'static str,
+        ours: Config,
+        theirs: crate::codec::Open,
+    }
+    let rows = [
+        Row { name: "only ironlb has it", ours: restarting(N_BIT), theirs: their_open(1) },
+        Row { name: "only the router has it", ours: config(), theirs: restarting_open(N_BIT) },
+    ];
+
+    for Row { name, ours, theirs } in rows {
         let (mut test, _) = TestPeer::established(ours, &theirs);
-        edit(&mut test, |config| config.graceful_restart = RestartConfig::new(60, false));
-        assert_eq!(test.notification_codes(), Some((6, 6)));
+
+        edit(&mut test, |config| config.graceful_restart = RestartConfig::new(OTHER_RESTART_SECONDS, N_BIT));
+
+        assert_eq!(test.notification_codes(), Some(CEASE_FOR_CONFIGURATION_CHANGE), "{name}");
     }
 }
 
