@@ -219,3 +219,67 @@ fn a_drain_prepends_nothing_for_an_internal_peer_with_a_policy() {
 
     assert_eq!(routes_for_leaf(&site)[0].1.as_path, []);
 }
+
+#[test]
+fn policy_rejects_a_route_and_missing_policy_rejects_all() {
+    let mut snapshot = bgp_site(3, 1);
+    let named = LocalBgpConfig { policy: Some("export".to_owned()), ..local_config() };
+    snapshot.bgp_confs.insert("default".to_owned(), conf(named));
+
+    let decided = decide_for(&snapshot, &view(0, 3), &mut Memory::default(), at(1));
+    assert_eq!(crate::site::variant(&decided.withheld[&vip(0)]), "PolicyUnreadable");
+    assert_eq!(decided.bgp.sessions.len(), 1, "the session exists and has no routes");
+    assert_eq!(routes_for_leaf(&snapshot).len(), 0, "the missing policy might reject any route");
+
+    let open = Policy { import: Chain::default(), export: Chain::default() };
+    snapshot.policies.insert("export".to_owned(), Arc::new(open));
+    assert_eq!(routes_for_leaf(&snapshot).len(), 1);
+
+    let export = Chain { statements: Vec::new(), default: Disposition::Reject };
+    snapshot.policies.insert("export".to_owned(), Arc::new(Policy { import: Chain::default(), export }));
+    assert_eq!(routes_for_leaf(&snapshot).len(), 0);
+}
+
+/// Without a policy a path has only our own number. So these settings only change numbers that a policy added.
+#[test]
+fn bgp_peer_decides_on_private_numbers_and_the_peers_number() {
+    let numbers = [65_000, 64_999, 64_512, 4_200_000_000, 3356].map(|number| Asn::new(number).unwrap());
+    let [own, peer, private, long, public] = numbers;
+    let mut snapshot = bgp_site(3, 1);
+    snapshot
+        .bgp_confs
+        .insert("default".to_owned(), conf(LocalBgpConfig { policy: Some("export".to_owned()), ..local_config() }));
+    let prepends = [public, private, peer, long, own].map(|number| RouteAction::Prepend(Some(number), 1));
+    let statement =
+        Statement { name: "s".to_owned(), conditions: Vec::new(), actions: prepends.into(), disposition: None };
+    let export = Chain { statements: vec![statement], default: Disposition::Accept };
+    snapshot.policies.insert("export".to_owned(), Arc::new(Policy { import: Chain::default(), export }));
+
+    struct Row {
+        private_as: PrivateAs,
+        replace_peer: bool,
+        want: Vec<Asn>,
+    }
+    let rows = [
+        Row { private_as: PrivateAs::Keep, replace_peer: false, want: vec![long, peer, private, public, own] },
+        Row { private_as: PrivateAs::Keep, replace_peer: true, want: vec![long, own, private, public, own] },
+        Row { private_as: PrivateAs::Remove, replace_peer: false, want: vec![public, own] },
+        Row { private_as: PrivateAs::Replace, replace_peer: false, want: vec![own, own, own, public, own] },
+    ];
+
+    for Row { private_as, replace_peer, want } in rows {
+        let as_path = AsPathSettings { private: private_as, replace_peer };
+        put_peer(&mut snapshot, "leaf1", Peering { as_path, ..peering("192.0.2.254", peer.get()) });
+
+        assert_eq!(routes_for_leaf(&snapshot)[0].1.as_path, want, "{as_path:?}");
+    }
+
+    let as_path = AsPathSettings { private: PrivateAs::Remove, replace_peer: true };
+    put_peer(&mut snapshot, "leaf1", Peering { as_path, ..peering("192.0.2.254", own.get()) });
+    let internal = routes_for_leaf(&snapshot)[0].1.as_path.clone();
+    assert_eq!(
+        internal,
+        [long, peer, private, public],
+        "an internal peer rejects a path with our own number as a loop"
+    );
+}
