@@ -363,3 +363,25 @@ fn service_names_the_duplicate_peer_instead_of_its_missing_session() {
 
     assert!(text.contains("shop/far: no node announces the address (n1: DuplicateNeighbor: BgpPeer leaf"), "{text}");
 }
+
+#[test]
+fn route_of_a_node_in_maintenance_names_the_annotation_and_the_router() {
+    let cordoned = json!({"spec": {"unschedulable": true}});
+    let annotated = json!({"metadata": {"annotations": {"ironlb.io/drain": "true"}}});
+    for (node, needs_annotation) in [(cordoned, true), (annotated, false)] {
+        let facts = facts(&json!({"Node n1": node}));
+        assert_eq!(names(&facts), "Warning RebootNotSafe");
+        let text = examine(&facts).text().to_string();
+        assert!(text.contains("Node n1: it still advertises 10.0.0.1") && text.contains("on the router"), "{text}");
+        assert_eq!(text.contains("ironlb.io/drain=true"), needs_annotation, "{text}");
+    }
+}
+
+#[test]
+fn short_hold_time_ends_the_warning_about_bfd() {
+    for (seconds, want) in [("9", ""), ("10", "Warning BfdDisabled")] {
+        let mut patch = with_session(&json!({"bfd": null}));
+        patch["BgpPeer leaf"] = json!({"spec": {"timers": {"config": {"holdTime": seconds}}}});
+        assert_eq!(names(&facts(&patch)), want, "{seconds}");
+    }
+}
