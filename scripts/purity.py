@@ -5,7 +5,7 @@
     scripts/purity.py --write         link the list of forbidden calls into every pure crate
     scripts/purity.py --fixtures DIR  every workspace under DIR must fail with the text of its `expect` file
 
-Three rules:
+Four rules:
 
 1. Arrows: a crate depends only on the crates in `ARROWS`. This table is the architecture. A crate that is missing in it
    fails the check, so each new crate needs a new line here.
@@ -14,6 +14,7 @@ Three rules:
 3. Called functions: a pure crate has `scripts/pure-clippy.toml` as its clippy.toml and inherits the workspace lints that
    deny the calls in it. No file in src/ allows them again. Clippy also finds renamed and re-exported functions, a text
    search does not.
+4. Stored state: the crates in `DECIDING` read no condition of a Service, but only the facts in `model::Past`.
 """
 
 import json
@@ -30,6 +31,9 @@ PURE = {
     "model", "ipam", "announce", "nftables-rules", "diagnose", "controller-core", "membership", "speaker-core", "layer2-proto",
     "bgp-proto", "bfd-proto", "api", "translate", "migrate",
 }
+
+# They decide which address a Service has, or which node announces it.
+DECIDING = {"ipam", "announce", "nftables-rules", "speaker-core", "speaker", "translate"}
 
 # crate -> our crates that it may use (normal and build dependencies).
 ARROWS = {
@@ -165,6 +169,14 @@ def call_faults(packages):
                 yield f"{crate}: {source.relative_to(directory)} lifts the ban on impure calls"
 
 
+def condition_faults(packages: list[dict[str, str]]) -> list[str]:
+    """The model has only two methods that return conditions of a Service, and both names begin alike."""
+    sources = [source for package in packages if short(package["name"]) in DECIDING
+               for source in sorted((pathlib.Path(package["manifest_path"]).parent / "src").rglob("*.rs"))]
+    return [f"{source}: reads a condition of a Service; add a fact to model::Trusted instead"
+            for source in sources if "shown_condition" in source.read_text()]
+
+
 def lint_faults(root):
     manifest = (root / "Cargo.toml").read_text()
     for lint in ("disallowed_methods", "disallowed_types", "disallowed_macros"):
@@ -179,7 +191,7 @@ def faults(root):
     found = [*arrow_faults(packages), *lint_faults(root)]
     if not found:
         # Wrong arrows come first: with them cargo may not even resolve the tree.
-        found += [*linked_faults(root, crates), *call_faults(packages)]
+        found += [*linked_faults(root, crates), *call_faults(packages), *condition_faults(packages)]
     return found
 
 

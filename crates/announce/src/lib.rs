@@ -90,6 +90,7 @@ pub type FullSnapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary>;
 
 #[cfg(test)]
 mod site {
+    pub(crate) use ironlb_testkit::ServiceWith;
     pub(crate) use ironlb_testkit::site::*;
 
     /// The site of the testkit, in the type that a decision takes.

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    Announcement, ConflictDetection, Eip, Holders, IpFamily, NodeName, Pools, Reason, Served, Service, is_subnet,
+    Announcement, ConflictDetection, Eip, Holders, IpFamily, NodeName, Pools, Served, Service, is_subnet,
 };
 
 use crate::{Memory, Snapshot};
@@ -118,7 +117,7 @@ fn vip_of<'a>(
 ) -> Option<Vip<'a>> {
     let (address, _) = *holders.first()?;
     // The controller writes the Services of a shared address one by one. While they differ, the address is announced.
-    if holders.iter().all(|(_, (service, _))| service.marks(address).is_hidden) {
+    if holders.iter().all(|(_, (service, _))| service.past.marks(address).is_hidden) {
         return None;
     }
     let holders = Holders::new(IpFamily::of(address), holders.iter().map(|(_, served)| *served).collect());
@@ -133,7 +132,7 @@ fn vip_of<'a>(
 
     // The deletion of an Eip must not take an address from another host.
     let is_enforced = known_eip.as_deref().is_none_or(|eip| eip.conflict_detection == ConflictDetection::Enforce);
-    let is_new = is_enforced && holders.served.iter().all(|(service, _)| service.marks(address).is_unannounced);
+    let is_new = is_enforced && holders.served.iter().all(|(service, _)| service.past.marks(address).is_unannounced);
     Some(Vip {
         address,
         service,
@@ -147,7 +146,7 @@ fn vip_of<'a>(
 
 /// True if the kernel of a node answers for the address on purpose, or if other software announces it.
 fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&Eip>, snapshot: &Snapshot) -> bool {
-    let was_on_node = served.iter().any(|(service, _)| service.shows_on_node());
+    let was_on_node = served.iter().any(|(service, _)| service.past.trusted.was_on_node);
     if snapshot.node_with(address, eip, was_on_node).is_some() {
         return true;
     }
@@ -155,7 +154,7 @@ fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&E
     match eip {
         Some(eip) => eip.is_external(),
         // The deletion of an Eip that only allocates must not start an announcement.
-        None => served.first().is_some_and(|(service, _)| service.shows_external()),
+        None => served.first().is_some_and(|(service, _)| service.past.trusted.was_external),
     }
 }
 
@@ -163,11 +162,9 @@ fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&E
 /// shows that. Otherwise Layer 2 on the nodes' subnets, and BGP elsewhere. The route has the restrictions that the
 /// Service shows.
 ///
-/// Only the controller's condition proves that no Eip has the vip: a snapshot may have a Service and not yet its Eip.
+/// Only the controller's last write proves that no Eip has the vip: a snapshot may have a Service and not yet its Eip.
 fn reconstruct_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr, is_new: bool) -> Option<Eip> {
-    if !holder.shows_address_without_eip() {
-        return None;
-    }
+    let restrictions = holder.past.trusted.restrictions(vip)?;
 
     let prefixes = snapshot.speakers.values().flat_map(|report| &report.interfaces).flat_map(|nic| &nic.prefixes);
     let is_on_subnet = prefixes.filter(|prefix| is_subnet(prefix)).any(|prefix| prefix.contains(&vip));
@@ -177,30 +174,30 @@ fn reconstruct_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr, i
     }
 
     let name = holder.eip_label.clone().unwrap_or_default();
-    if let Some((interface, interfaces)) = holder.recorded_interfaces(vip) {
+    if let Some((interface, interfaces)) = restrictions.layer2 {
         return Some(Eip { name, announcement: Announcement::Layer2, interface, interfaces, ..Eip::default() });
     }
-    if holder.has_no_recorded_peer(vip) && !is_on_subnet {
+    if restrictions.allows_no_peer() && !is_on_subnet {
         return None;
     }
 
-    let also_bgp = holder.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::Layer2AndBgp);
+    let also_bgp = holder.past.trusted.had_both_protocols;
     let announcement = if is_on_subnet || also_bgp { Announcement::Layer2 } else { Announcement::Bgp };
     Some(Eip {
         name,
         announcement,
         bgp_enabled: also_bgp.then_some(true),
-        routes: holder.recorded_routes(vip),
+        routes: restrictions.routes(),
         ..Eip::default()
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use ironlb_model::ADDRESS_ASSIGNED;
+    use ironlb_model::{ADDRESS_ASSIGNED, ANNOUNCED, Reason};
 
     use super::*;
-    use crate::site::{edit_eip, edit_service, site, vip};
+    use crate::site::{ServiceWith, edit_eip, edit_service, site, vip};
 
     #[test]
     fn only_enforce_probes_a_new_vip() {
@@ -236,8 +233,9 @@ mod tests {
                 reason: reason.name().into(),
                 message: String::new(),
             };
-            service.conditions =
-                [(ADDRESS_ASSIGNED, Reason::AddressNotInEip), (ANNOUNCED, Reason::OnNode)].map(shown).into();
+            service.set_conditions(
+                [(ADDRESS_ASSIGNED, Reason::AddressNotInEip), (ANNOUNCED, Reason::OnNode)].map(shown).into(),
+            );
             *service = service.clone().trimmed().unwrap();
         });
         site.eips.clear();

@@ -62,13 +62,15 @@ impl Page<'_> {
     pub(crate) fn condition(&self, kind: &str) -> Option<&Condition> {
         let Explanation { conditions, service, .. } = self.explanation;
         let is_known = self.is_decided() && self.knows_speakers();
-        if is_known { &conditions[..] } else { &service.conditions }.iter().find(|condition| condition.kind == kind)
+        if is_known { &conditions[..] } else { service.shown_conditions() }
+            .iter()
+            .find(|condition| condition.kind == kind)
     }
 
     /// True if only its conditions show that ironlb serves the Service, because the controller's settings are unknown.
     pub(crate) fn is_served_by_conditions(&self) -> bool {
         let service = &self.explanation.service;
-        self.running.missing.is_some() && !service.deleting && service.condition(ADDRESS_ASSIGNED).is_some()
+        self.running.missing.is_some() && !service.deleting && service.shown_condition(ADDRESS_ASSIGNED).is_some()
     }
 
     pub(crate) fn lacks(&self, part: Part) -> bool {

@@ -90,7 +90,7 @@ fn is_before_migration(speakers: &[Value], facts: &ClusterFacts) -> bool {
     if !is_installed {
         return true;
     }
-    let has_served_a_service = facts.snapshot.services.values().any(|service| service.is_assigned());
+    let has_served_a_service = facts.snapshot.services.values().any(|service| service.past.trusted.was_assigned);
     if !has_served_a_service {
         return !speakers.is_empty();
     }

@@ -43,7 +43,7 @@ pub fn history(before: &Snapshot, after: &Snapshot) -> Vec<Happened> {
 
     let pools = LazyCell::new(|| Pools::new(after));
     for (new, old) in changed(after, before).filter(|(new, _)| new.has_address_from_ironlb()) {
-        let old = old.filter(|old| old.was_served());
+        let old = old.filter(|old| old.past.trusted.was_served);
         let assigned = new.addresses().filter(|address| old.is_none_or(|old| !old.has_in_status(*address)));
         all.extend(assigned.map(|address| Happened::Assigned(allocation(new, address, &pools))));
         all.extend(lost_announcement(old, new));
@@ -71,8 +71,8 @@ fn allocation(service: &Service, address: IpAddr, pools: &Pools<'_>) -> Allocati
 }
 
 fn lost_announcement(old: Option<&Service>, new: &Service) -> Option<Happened> {
-    let condition = new.condition(ANNOUNCED).filter(|now| now.status == ConditionStatus::False)?;
-    let is_news = match old.and_then(|old| old.condition(ANNOUNCED)) {
+    let condition = new.shown_condition(ANNOUNCED).filter(|now| now.status == ConditionStatus::False)?;
+    let is_news = match old.and_then(|old| old.shown_condition(ANNOUNCED)) {
         Some(before) => before.status != condition.status || before.reason != condition.reason,
         // Every new address begins with `NotYetAnnounced`, so that reason gets no log line.
         None => condition.reason != Reason::NotYetAnnounced,

@@ -184,7 +184,7 @@ impl InFlight {
 /// The object must be in the snapshot.
 fn shows_condition(object: &ObjectRef, wanted: &Condition, snapshot: &Snapshot) -> bool {
     match object {
-        ObjectRef::Service(id) => snapshot.services[id].condition(&wanted.kind) == Some(wanted),
+        ObjectRef::Service(id) => snapshot.services[id].shown_condition(&wanted.kind) == Some(wanted),
         ObjectRef::Eip(name) => snapshot.eips[name].status.conditions.contains(wanted),
         _ => true,
     }

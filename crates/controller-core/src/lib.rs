@@ -22,7 +22,6 @@ mod eip;
 mod history;
 mod in_flight;
 mod memory;
-mod route_restrictions;
 mod service;
 mod sessions;
 mod step;

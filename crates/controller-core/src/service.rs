@@ -3,15 +3,14 @@
 use std::net::IpAddr;
 
 use ironlb_diagnose::{Announcers, Moves, condition, moves, service_conditions};
-use ironlb_ipam::{RefusalCause, Verdict};
-use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUEST_IGNORED, REQUESTED_EIP};
+use ironlb_ipam::{PastWriter, RefusalCause, Stored, Verdict};
+use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{
     Change, Condition, ConditionStatus, ConditionWrite, EipName, Event, EventType, IngressAddress, ObjectRef, Reason,
     Record, Service, ServicePatch, ShortVec,
 };
 
 use crate::condition::changes;
-use crate::route_restrictions::RouteRestrictions;
 
 /// The limit of Kubernetes for the value of a label. The name of an Eip can be longer.
 const MAX_LABEL_VALUE: usize = 63;
@@ -34,70 +33,28 @@ pub(crate) fn project(
     service: &Service,
     verdict: &Verdict,
     announcers: &Announcers<'_>,
-    restrictions: &RouteRestrictions,
+    past: &PastWriter,
 ) -> Option<ServiceProjection> {
-    if verdict.ours.is_err() {
-        return project_unserved(service, verdict, restrictions.condition(service, verdict, &[]));
-    }
-
-    let (assigned, announced) = service_conditions(service, verdict, announcers);
-    let record = announcers.without_announced(verdict.record(service), verdict);
-    let restricted = restrictions.condition(service, verdict, &record.unannounced);
-    let named = requested_eip(service, verdict);
-    let conditions = [Some(assigned), announced, opted_in(service), request_ignored(&record), named, restricted];
-    Some(ServiceProjection {
-        ingress: ingress(service, verdict),
-        proxied: proxied(service, verdict),
-        label: label(service, verdict),
-        record,
-        conditions: conditions.into_iter().flatten().collect(),
-    })
-}
-
-/// Removes ironlb's conditions from a Service that it does not serve, except for `kept`. `None` if there is nothing to
-/// clean up.
-fn project_unserved(service: &Service, verdict: &Verdict, kept: Option<Condition>) -> Option<ServiceProjection> {
-    if !verdict.no_longer_ours && service.conditions.is_empty() && !service.has_openelb_finalizer {
+    let is_ours = verdict.ours.is_ok();
+    if !is_ours && !verdict.no_longer_ours && !service.past.trusted.has_conditions && !service.has_openelb_finalizer {
         return None;
     }
 
-    // Label and record stay unless the owner has left, because the settings may be a mistake.
-    let label = if verdict.no_longer_ours { None } else { service.eip_label.clone() };
-    let record = if verdict.no_longer_ours { Record::default() } else { service.record.clone() };
+    let Stored { record, conditions: internal } = past.write(service, verdict, |vip| announcers.may_be_announced(vip));
+    let (for_users, label) = if is_ours {
+        let (assigned, announced) = service_conditions(service, verdict, announcers);
+        ([Some(assigned), announced], label(service, verdict))
+    } else {
+        // The label stays unless the owner has left, because the settings may be a mistake.
+        ([None, None], service.eip_label.clone().filter(|_| !verdict.no_longer_ours))
+    };
+    let conditions = for_users.into_iter().flatten().chain(internal).collect();
     Some(ServiceProjection {
         ingress: ingress(service, verdict),
         proxied: proxied(service, verdict),
         label,
         record,
-        conditions: Vec::from_iter(kept),
-    })
-}
-
-/// This condition tells a later change of the annotation from a change of ironlb's settings. Only the first releases
-/// the addresses.
-fn opted_in(service: &Service) -> Option<Condition> {
-    Some(condition(OPTED_IN, service.opt_in.status()?, Reason::OptInAnnotation.name(), String::new()))
-}
-
-/// This condition keeps a request ignored after `kubectl replace`. The reason of `AddressAssigned` cannot do that,
-/// because other problems take precedence there.
-fn request_ignored(record: &Record) -> Option<Condition> {
-    if record.ignored_requests.is_empty() && record.overridden.is_empty() {
-        return None;
-    }
-    let message = format!("see condition {ADDRESS_ASSIGNED}");
-    Some(condition(REQUEST_IGNORED, ConditionStatus::True, Reason::RequestIgnored.name(), message))
-}
-
-/// Records which Eips the Service requested. Unlike the annotation with the record, a condition survives
-/// `kubectl replace`.
-fn requested_eip(service: &Service, verdict: &Verdict) -> Option<Condition> {
-    // The usual constructor escapes and cuts a message, which would then differ from the unchanged annotation.
-    Some(Condition {
-        message: verdict.requested_eip(service)?,
-        kind: REQUESTED_EIP.into(),
-        status: ConditionStatus::True,
-        reason: Reason::EipAnnotation.name().into(),
+        conditions,
     })
 }
 
@@ -139,10 +96,10 @@ pub(crate) fn patch_service(
     // An API server that does not store `ipMode` would get the same patch again and again.
     let changes_ingress = changes_addresses || service.proxied.as_deref().is_some_and(|shown| *shown != wanted.proxied);
     let changes_label = wanted.label != service.eip_label;
-    let changes_record = wanted.record != service.record;
+    let changes_record = wanted.record != service.past.record;
     // The time of this condition is the time at which the addresses were allocated.
     let with_new_time: &[&str] = if changes_addresses { &[ADDRESS_ASSIGNED] } else { &[] };
-    let conditions = changes(&service.conditions, &wanted.conditions, with_new_time);
+    let conditions = changes(service.shown_conditions(), &wanted.conditions, with_new_time);
     if !changes_ingress && !changes_label && !changes_record && conditions.is_empty() && !remove_finalizer {
         return None;
     }
@@ -174,7 +131,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection, anno
 
     if changed_condition(service, wanted, ADDRESS_ASSIGNED).is_some() {
         // The message also suggests an address, which changes with other Services. That is no news about this one.
-        let shown = service.condition(ADDRESS_ASSIGNED).map_or("", |shown| &shown.message);
+        let shown = service.shown_condition(ADDRESS_ASSIGNED).map_or("", |shown| &shown.message);
         let is_news = |cause: &RefusalCause| !shown.contains(&cause.message(service));
         // An Event has one cause with its fixes. If one family gets its address, the cause of the other is next.
         let gets_address = verdict.vips.iter().any(|vip| vip.is_new && !vip.is_restored);
@@ -190,7 +147,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection, anno
     }
 
     if let Some(announced) = changed_condition(service, wanted, ANNOUNCED)
-        && let Some(kind) = announcement_event(service.condition(ANNOUNCED), announced)
+        && let Some(kind) = announcement_event(service.shown_condition(ANNOUNCED), announced)
     {
         let (kind, message) = match moves(service, announcers) {
             Some(Moves { message, follows_failure }) => {
@@ -242,7 +199,7 @@ pub(crate) fn event(service: &Service, kind: EventType, reason: Reason, message:
 
 /// The wanted condition of this type, if the Service shows another one.
 fn changed_condition<'a>(service: &Service, wanted: &'a ServiceProjection, kind: &str) -> Option<&'a Condition> {
-    wanted.conditions.iter().find(|one| one.kind == kind && service.condition(kind) != Some(one))
+    wanted.conditions.iter().find(|one| one.kind == kind && service.shown_condition(kind) != Some(one))
 }
 
 /// The type of the Event after this change of `ironlb.io/Announced`. `None` if the change needs no Event.
@@ -261,7 +218,7 @@ pub(crate) fn only_lacks_report(service: &Service, patch: &ServicePatch) -> bool
     let is_unexplained = matches!(Reason::named(&condition.reason), Reason::NotYetAnnounced | Reason::NotAnnounced);
     let changes_more =
         patch.ingress.is_some() || patch.label.is_some() || patch.record.is_some() || patch.remove_finalizer;
-    service.condition(ANNOUNCED).is_some() && is_unexplained && !changes_more
+    service.shown_condition(ANNOUNCED).is_some() && is_unexplained && !changes_more
 }
 
 /// True if the change of this condition needs an Event. A new vip that is not announced yet needs none, nor does a

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ironlb_diagnose::{
     Announcers, EipProjection, conf_conditions, conf_nodes, is_own_condition, peer_conditions, peer_nodes, project_eips,
 };
-use ironlb_ipam::{Overlay, Plan, ServiceVerdict, plan};
+use ironlb_ipam::{Overlay, PastWriter, Plan, ServiceVerdict, plan};
 use ironlb_model::{
     EipPatch, Event, ObjectPatch, ObjectRef, ResourceVersion, ServiceId, ServicePatch, ShownNodes, Snapshot, Timestamp,
     WallTime,
@@ -17,7 +17,6 @@ use crate::condition::{are_shown, replacement};
 use crate::eip;
 use crate::in_flight::{Aim, Write};
 use crate::memory::Memory;
-use crate::route_restrictions::RouteRestrictions;
 use crate::service::{ServiceProjection, only_lacks_report, patch_service, project};
 
 /// After a write of this size, the status of the Eip is not written for a second. Chosen: a full pool of 10,000 long
@@ -119,7 +118,7 @@ impl DueWrites<'_> {
     fn add_service_writes(&mut self, plan: &Plan) {
         let mut announcers = Announcers::new(self.snapshot);
         self.track_several_owners(&mut announcers);
-        let restrictions = RouteRestrictions::new(self.snapshot);
+        let past = PastWriter::new(self.snapshot);
         let mut due: BTreeMap<Urgency<'_>, DueService<'_>> = BTreeMap::new();
         let awaited = std::mem::take(&mut self.memory.awaited_reports);
         let mut has_more = false;
@@ -134,7 +133,7 @@ impl DueWrites<'_> {
                 continue;
             }
 
-            let Some(write) = self.prepare_service_write(entry, &announcers, &restrictions, &awaited) else { continue };
+            let Some(write) = self.prepare_service_write(entry, &announcers, &past, &awaited) else { continue };
 
             due.insert(Urgency { keeps_addresses: write.patch.ingress.is_none(), ..at_best }, write);
             if due.len() > SERVICES_AT_ONCE {
@@ -172,11 +171,11 @@ impl DueWrites<'_> {
         &mut self,
         entry: &'p ServiceVerdict,
         announcers: &Announcers<'_>,
-        restrictions: &RouteRestrictions,
+        past: &PastWriter,
         awaited: &BTreeMap<ServiceId, Timestamp>,
     ) -> Option<DueService<'p>> {
         let ServiceVerdict { service, verdict } = entry;
-        let wanted = project(service, verdict, announcers, restrictions)?;
+        let wanted = project(service, verdict, announcers, past)?;
         let (patch, events) = patch_service(service, verdict, &wanted, announcers, self.removes_finalizers())?;
 
         // Nodes report independently, so the next report may be on its way.

@@ -36,7 +36,7 @@ pub(crate) fn reasons(plan: &Plan, id: &str) -> Vec<&'static str> {
 
 /// Removes the label and the annotations of ironlb, as `kubectl replace` does.
 pub(crate) fn remove_marks(service: &mut Service) {
-    (service.eip_label, service.record) = Default::default();
+    (service.eip_label, service.past.record) = Default::default();
     service.version.0 += 1;
 }
 

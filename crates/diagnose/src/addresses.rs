@@ -131,7 +131,9 @@ fn shown_row(service: &Service, address: IpAddr) -> AddressRow {
         address,
         services: vec![service.id.clone()],
         eip: shown::eip(service, address),
-        is_outside_eip: service.condition(ADDRESS_ASSIGNED).is_some_and(|one| one.reason == Reason::AddressNotInEip),
+        is_outside_eip: service
+            .shown_condition(ADDRESS_ASSIGNED)
+            .is_some_and(|one| one.reason == Reason::AddressNotInEip),
         protocol: protocol.map(str::to_owned),
         owners: owners.into_iter().map(|node| (node, None)).collect(),
         advertisers: Vec::new(),
@@ -141,7 +143,7 @@ fn shown_row(service: &Service, address: IpAddr) -> AddressRow {
 
 /// A Service with several addresses has one status and one reason, those of the worst address.
 fn shown_state(service: &Service, address: IpAddr) -> Announced {
-    let (status, reason) = match service.condition(ANNOUNCED) {
+    let (status, reason) = match service.shown_condition(ANNOUNCED) {
         Some(shown) => (shown.status, shown.reason.as_str()),
         None => (ConditionStatus::Unknown, Reason::StatusNotWritten.name()),
     };

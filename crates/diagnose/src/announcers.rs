@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ironlb_ipam::{Verdict, Vip};
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    AnnouncedServices, Condition, ConditionStatus, Eip, InterfaceName, IpFamily, NodeFault, NodeName, Reason, Record,
+    AnnouncedServices, Condition, ConditionStatus, Eip, InterfaceName, IpFamily, NodeFault, NodeName, Reason,
     ServiceId, Severity, ShortVec, Snapshot, SpeakerReport, Taken, WithheldVip, is_same_lan,
 };
 
@@ -218,18 +218,9 @@ impl<'a> Announcers<'a> {
         Some(condition(ANNOUNCED, worst.status, worst.reason, text))
     }
 
-    /// The record in which the vips that a node announces are no longer `unannounced`.
+    /// True if a node announces this new vip, or if the reports cannot show it.
     #[must_use]
-    pub fn without_announced(&self, mut record: Record, verdict: &Verdict) -> Record {
-        let is_announced =
-            |address: &IpAddr| verdict.vips.iter().any(|vip| vip.address == *address && self.may_be_announced(vip));
-        record.unannounced.retain(|address| !is_announced(address));
-        record
-    }
-
-    /// True if a node announces this new vip, or if the reports cannot show it. A vip that may have clients must not be
-    /// replaced.
-    fn may_be_announced(&self, vip: &Vip) -> bool {
+    pub fn may_be_announced(&self, vip: &Vip) -> bool {
         if self.is_answered(vip) || self.is_advertised(vip) {
             return true;
         }

@@ -11,7 +11,7 @@ use ironlb_ipam::Vip;
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
     Eip, EipName, InterfaceChoice, InterfaceName, Node, NodeName, Prefix, Reason, ReportedInterface, RouteSettings,
-    Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
+    Service, Snapshot, SpeakerReport, TrafficPolicy, is_same_lan, subnets,
 };
 
 use crate::obstacle::{Obstacle, Protocol, obstacle};
@@ -56,7 +56,7 @@ pub(crate) struct Causes<'a> {
 impl<'a> Causes<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
         let eips = snapshot.eips.iter().map(|(name, eip)| (name, (eip.as_ref(), Default::default()))).collect();
-        let on_node = snapshot.services.values().filter(|service| service.shows_on_node());
+        let on_node = snapshot.services.values().filter(|service| service.past.trusted.was_on_node);
         let on_node = on_node.flat_map(|service| service.addresses()).collect();
         Self {
             snapshot,
@@ -81,8 +81,9 @@ impl<'a> Causes<'a> {
             return Some(&eip.routes);
         }
         let recorded = self.recorded_routes.get_or_init(|| {
-            let services = self.snapshot.services.values().filter(|service| service.shows_address_without_eip());
-            services.flat_map(|one| one.addresses().map(|address| (address, one.recorded_routes(address)))).collect()
+            let services = self.snapshot.services.values().filter(|service| service.past.trusted.was_without_eip);
+            let routes = |one: &Service, address| Some((address, one.past.trusted.restrictions(address)?.routes()));
+            services.flat_map(|one| one.addresses().filter_map(move |address| routes(one, address))).collect()
         });
         recorded.get(&vip.address)
     }
@@ -93,14 +94,14 @@ impl<'a> Causes<'a> {
         if let Some(eip) = self.eip(vip) {
             return eip.is_external();
         }
-        let services = self.snapshot.services.values().filter(|service| service.shows_external());
+        let services = self.snapshot.services.values().filter(|service| service.past.trusted.was_external);
         self.external.get_or_init(|| services.flat_map(|service| service.addresses()).collect()).contains(&vip.address)
     }
 
     /// True if a Service with this vip shows `MultipleResponders`.
     pub(crate) fn shows_multiple_responders(&self, vip: IpAddr) -> bool {
         let services = self.snapshot.services.values().filter(|service| {
-            service.condition(ANNOUNCED).is_some_and(|shown| shown.reason == Reason::MultipleResponders)
+            service.shown_condition(ANNOUNCED).is_some_and(|shown| shown.reason == Reason::MultipleResponders)
         });
         self.multiple_responders
             .get_or_init(|| services.flat_map(|service| service.addresses()).collect())

@@ -56,7 +56,7 @@ pub fn incomplete_source_ranges(service: &Service, is_served: bool) -> Option<St
     // kube-proxy has rules for an entry of `externalIPs`, whatever the `ipMode`.
     let effect = if is_served && service.proxied.is_some() && !service.external_ips.contains(&address) {
         format!("ironlb admits no new connection to {address}")
-    } else if service.shows_external() || service.shows_on_node() {
+    } else if service.past.trusted.was_external || service.past.trusted.was_on_node {
         admitted
     } else if is_served {
         format!("ironlb's nftables rules refuse new {family} connections, and without these rules {admitted}")
@@ -97,7 +97,7 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
         if verdict.ours.is_err() || is_only_assumed_ours(&service, snapshot, missing) {
             continue;
         }
-        let shown = |kind| service.condition(kind).cloned();
+        let shown = |kind| service.shown_condition(kind).cloned();
         let (assigned, announced) = if is_complete {
             visible_conditions(&service, &verdict, &announcers)
         } else {
@@ -113,7 +113,7 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
 pub(crate) fn is_only_assumed_ours(service: &Service, snapshot: &Snapshot, missing: &[Missing]) -> bool {
     let (rule, _) = snapshot.settings.judge(service);
     rule == SelectionRule::Selection
-        && service.condition(ADDRESS_ASSIGNED).is_none()
+        && service.shown_condition(ADDRESS_ASSIGNED).is_none()
         && missing.iter().any(|missing| missing.part == Part::Controller)
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn visible_conditions(
 ) -> (Condition, Option<Condition>) {
     let finds_address = verdict.vips.iter().any(|vip| vip.is_new);
     let is_paused = verdict.unmet.iter().any(|cause| matches!(cause, RefusalCause::PausedAfterConflicts { .. }));
-    match service.condition(ADDRESS_ASSIGNED) {
+    match service.shown_condition(ADDRESS_ASSIGNED) {
         Some(shown) if finds_address && shown.reason == Reason::NoFreeAddress => (shown.clone(), None),
         Some(shown) if is_paused => (shown.clone(), announcers.condition(&service.id, verdict)),
         _ => current_conditions(service, verdict, announcers),
@@ -158,8 +158,8 @@ pub(crate) fn visible_overlay(snapshot: &Snapshot) -> Overlay {
 
     let mut overlay = Overlay { conflicts, ..Overlay::default() };
     for service in snapshot.services.values() {
-        let Some(shown) = service.condition(ADDRESS_ASSIGNED) else { continue };
-        if shown.reason == Reason::WritesReverted {
+        let Some(shown) = service.shown_condition(ADDRESS_ASSIGNED) else { continue };
+        if service.past.trusted.was_reverted {
             overlay.contended.insert(service.id.clone(), service.status_writer.clone());
         }
         if shown.reason == Reason::AddressConflict {

@@ -9,7 +9,7 @@ use ironlb_model::{EipName, NodeName, Service};
 
 /// The part of the message of `Announced` that is about this address. Empty without that condition.
 pub(crate) fn announcement(service: &Service, address: IpAddr) -> &str {
-    let message = service.condition(ANNOUNCED).map_or("", |shown| &shown.message);
+    let message = service.shown_condition(ANNOUNCED).map_or("", |shown| &shown.message);
     let start = |address| {
         let label = format!("{address}: ");
         let later = message.find(&format!("; {label}")).map(|at| at + "; ".len());
@@ -35,7 +35,7 @@ pub(crate) fn owners(service: &Service, address: IpAddr) -> Vec<NodeName> {
 }
 
 pub(crate) fn eip(service: &Service, address: IpAddr) -> Option<EipName> {
-    let message = &service.condition(ADDRESS_ASSIGNED)?.message;
+    let message = &service.shown_condition(ADDRESS_ASSIGNED)?.message;
     let label = format!("{address} from Eip ");
     message.split([',', ';']).find_map(|part| part.trim_start().strip_prefix(&label)).map(EipName::from)
 }

@@ -9,7 +9,8 @@ use crate::finding::ObjectFinding;
 #[must_use]
 pub fn is_up_to_tenant(finding: &ObjectFinding, snapshot: &Snapshot) -> bool {
     let Some(service) = finding.subject.service().and_then(|id| snapshot.services.get(id)) else { return false };
-    let never_had_address = service.ingress.is_empty() && service.record.is_empty() && !service.was_served();
+    let never_had_address =
+        service.ingress.is_empty() && service.past.record.is_empty() && !service.past.trusted.was_served;
     finding.reason == Reason::NoEndpoints || (never_had_address && follows_from_request(finding.reason, service))
 }
 
@@ -45,7 +46,7 @@ mod tests {
     #[test]
     fn only_missing_pods_and_refused_requests_of_new_services_are_up_to_the_tenant() {
         let new = || service("n/s");
-        let restored = |service: Service| service.with(|service| service.record = record(&["192.0.2.1"]));
+        let restored = |service: Service| service.with(|service| service.past.record = record(&["192.0.2.1"]));
         for (range, service, reason, wanted) in [
             ("10.0.0.1-10.0.0.2", new().holds(&["10.0.0.2"]), Reason::NoEndpoints, true),
             ("10.0.0.1-10.0.0.3", new().holds(&["10.0.0.3"]), Reason::NotYetAnnounced, false),

@@ -116,7 +116,7 @@ impl<'a> Allocation<'a> {
                 self.block_if_allowed(service, requested, eip, written);
             }
 
-            for former in service.record.former(family).filter(|former| !written.contains(former)) {
+            for former in service.past.record.former(family).filter(|former| !written.contains(former)) {
                 if let Some(eip) = self.precedence.for_remembered(service, former, &self.taken) {
                     self.block_if_allowed(service, former, eip, written);
                 }
@@ -189,7 +189,7 @@ impl<'a> Allocation<'a> {
     /// True if the Service may wait for another host to give up this address. The nodes then probe it, and withhold it
     /// meanwhile. A Service that would give up a working address for it must wait for the end of the conflict instead.
     fn is_takeover(&self, service: &Service, need: &Need, address: IpAddr) -> bool {
-        let mut own = service.addresses().chain(service.record.all());
+        let mut own = service.addresses().chain(service.past.record.all());
         need.requested == Some(address)
             && self.taken.is_free(address)
             // The owner for an earlier Service would go on without a probe.
@@ -270,8 +270,8 @@ impl<'a> Allocation<'a> {
     /// ironlb's own record is valid here only with the condition, which a copied manifest does not have.
     pub(crate) fn allocate_cleared(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         let old = need.remembered?;
-        let was_ours = service.was_served() || crate::sharers::has_reason(service, Reason::WritesReverted);
-        let was_cleared = was_ours || service.record.inherited.contains(&old);
+        let was_ours = service.past.trusted.was_served || service.past.trusted.was_reverted;
+        let was_cleared = was_ours || service.past.record.inherited.contains(&old);
         if !was_cleared || need.requested.is_some_and(|requested| requested != old) {
             return None;
         }

@@ -17,7 +17,7 @@ use crate::verdict::ServiceVerdict;
 pub(crate) fn are_requests(service: &Service) -> bool {
     !service.external_ips.is_empty()
         && !service.has_address()
-        && service.record.all().next().is_none()
+        && service.past.record.all().next().is_none()
         && service.requested.is_empty()
         && service.source_ranges.is_none()
 }

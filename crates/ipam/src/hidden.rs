@@ -36,17 +36,17 @@ fn all_vips(services: &[ServiceVerdict]) -> impl Iterator<Item = (&Service, &Vip
 /// True if the vip would be hidden if only this Service had it.
 fn would_hide(service: &Service, vip: &Vip, snapshot: &Snapshot) -> bool {
     let Some(eip) = vip.eip.as_ref().and_then(|name| snapshot.eips.get(name)) else {
-        return service.marks(vip.address).is_hidden;
+        return service.past.marks(vip.address).is_hidden;
     };
     match &eip.announced_services {
         AnnouncedServices::All => false,
         AnnouncedServices::Matching(selectors) => !selectors.iter().any(|selector| selector.matches(&service.labels)),
-        AnnouncedServices::Unreadable => service.marks(vip.address).is_hidden || !has_known_state(service, vip),
+        AnnouncedServices::Unreadable => service.past.marks(vip.address).is_hidden || !has_known_state(service, vip),
     }
 }
 
 /// True if the conditions of the Service show whether the vip was hidden. [`Vip::is_new`] cannot tell, because it is
 /// false while the write of a new address is in flight.
 fn has_known_state(service: &Service, vip: &Vip) -> bool {
-    service.has_in_status(vip.address) || (vip.is_restored && service.was_served())
+    service.has_in_status(vip.address) || (vip.is_restored && service.past.trusted.was_served)
 }

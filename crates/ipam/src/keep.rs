@@ -19,7 +19,6 @@ use crate::overlay::{Overlay, Tries};
 use crate::requested::{has_changed_eip, names, wanted_families};
 use crate::reserved::Reserved;
 use crate::selection::{check_ours, has_left};
-use crate::sharers::has_reason;
 use crate::sharing::{Clash, SharingState, sharing_state};
 use crate::taken::Taken;
 use crate::verdict::{Verdict, Vip};
@@ -168,7 +167,7 @@ fn released_on_leaving(service: &Service, view: &View<'_>) -> Vec<IpAddr> {
     if !service.is_load_balancer && service.ingress.is_empty() {
         // The API server has removed the status together with the type. ironlb still sends an Event about the released
         // address.
-        return service.record.allocated().collect();
+        return service.past.record.allocated().collect();
     }
     service.addresses().filter(|address| is_written_by_us(service, *address, view)).collect()
 }
@@ -420,7 +419,7 @@ impl Draft<'_> {
 
     /// The addresses of this family in the record. Those of another load balancer apply only after its removal.
     fn recorded_addresses(&self, family: IpFamily, view: &View<'_>) -> ShortVec<IpAddr> {
-        let record = &self.service.record;
+        let record = &self.service.past.record;
         // The record is then older than the status, for example because it comes from an old manifest.
         let mut shown = self.service.addresses().filter(|address| IpFamily::of(*address) == family);
         if shown.any(|address| record.former(family).all(|former| former != address)) {
@@ -447,7 +446,7 @@ pub(crate) fn refusal_if_served_by_other(service: &Service, snapshot: &Snapshot)
 /// and no other load balancer can have written it.
 #[must_use]
 pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &AllocatablePools<'_>) -> bool {
-    if service.was_allocated(address) || service.marks(address).is_without_eip {
+    if service.was_allocated(address) || service.past.marks(address).is_without_eip {
         return true;
     }
     if snapshot.also_served_by(service).is_some() || pools.user(address).is_some() {
@@ -461,17 +460,17 @@ pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &
 }
 
 /// True if OpenELB 0.5 allocated this address, because it used `spec.loadBalancerIP` before the annotation. The address
-/// stays until the user removes one of the two requests. After ironlb has removed OpenELB's finalizer, the reason of
-/// the condition shows that OpenELB allocated the address.
+/// stays until the user removes one of the two requests. After ironlb has removed OpenELB's finalizer, the status
+/// shows that OpenELB allocated the address.
 fn is_held_by_older_rule(service: &Service, address: IpAddr) -> bool {
     service.overruled_request == Some(address)
-        && (service.has_openelb_finalizer || has_reason(service, Reason::ConflictingRequests))
+        && (service.has_openelb_finalizer || service.past.trusted.was_held_by_older_rule)
 }
 
 /// True if ironlb removes this address from a Service that is no longer ours. Another load balancer may have written
 /// its own address, so ironlb removes only an address that it recorded.
 fn is_written_by_us(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
-    let is_recorded = !service.record.addresses.is_empty() || view.pools.eip_of(address, &service.id).is_some();
+    let is_recorded = !service.past.record.addresses.is_empty() || view.pools.eip_of(address, &service.id).is_some();
     is_recorded && service.was_allocated(address)
 }
 
@@ -489,7 +488,7 @@ fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -
 /// asked for it.
 fn is_used_by_other_host(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     view.taken.is_in_conflict(address)
-        && service.marks(address).is_unannounced
+        && service.past.marks(address).is_unannounced
         && !service.asks_for(address)
         && !view.snapshot.has_owner(address)
 }

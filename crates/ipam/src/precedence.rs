@@ -223,7 +223,7 @@ impl<'a> Precedence<'a> {
     /// True if no Eip has this recorded address, and the Service would get it back from a new Eip. If an Eip that the
     /// Service names is missing, the Service waits for that one instead.
     pub(crate) fn lacks_eip_of(&self, service: &Service, address: IpAddr) -> bool {
-        if self.pools.spanning(address).is_some() || service.record.all().all(|recorded| recorded != address) {
+        if self.pools.spanning(address).is_some() || service.past.record.all().all(|recorded| recorded != address) {
             return false;
         }
         let Ok(named) = self.named(service) else { return false };

@@ -3,8 +3,8 @@
 //!
 //! The move waits a moment, because the same `kubectl apply` may create another Eip for the old range.
 //!
-//! It is decided once. A Service that stays gets the reason `AddressNotInEip`, and is never considered again. The
-//! reason is in the status, so it outlasts the controller and `kubectl replace`, and no tenant can change it.
+//! It is decided once. A Service that stays loses the fact `was_in_eip`, and is never considered again. That
+//! fact is in the status, so it outlasts the controller and `kubectl replace`, and no tenant can change it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -17,21 +17,8 @@ use ironlb_model::{
 use crate::allocation::Allocation;
 use crate::cause::RefusalCause;
 use crate::keep::{Need, refusal_if_served_by_other};
-use crate::sharers::has_reason;
 use crate::verdict::is_sibling;
 use crate::verdict::{ServiceVerdict, Verdict};
-
-/// `AddressNotInEip` takes precedence over these reasons. So they prove that the addresses of a Service were in their
-/// Eips at the last write.
-const WAS_IN_EIP: [Reason; 7] = [
-    Reason::Assigned,
-    Reason::Shared,
-    Reason::NoLongerSelected,
-    Reason::NoLongerAdmitted,
-    Reason::RequestIgnored,
-    Reason::ReservationHeld,
-    Reason::ExternalIpConflict,
-];
 
 /// Chosen: `kubectl apply` and GitOps tools write hundreds of objects in this time.
 const MOVES_AFTER: Duration = Duration::from_secs(20);
@@ -76,10 +63,24 @@ pub(crate) fn move_addresses(
         if !corrected.contains(&eip) || subnets.known.contains(address) {
             continue;
         }
-        let may_move = move_together(allocation, services, address, eip);
-        if may_move {
-            corrections.insert(address, allocation.precedence.name(eip));
+        let holders = holders(allocation, services, address);
+        match decide(allocation, services, &holders, address, eip) {
+            Correction::Stay => continue,
+            Correction::AwaitWrite => postpone(&holders, services),
+            Correction::AwaitEip { new } => {
+                allocation.taken.block(new);
+                postpone(&holders, services);
+            }
+            Correction::Move { new } => {
+                for Holder { service, index } in holders {
+                    let verdict = &mut services[index].verdict;
+                    verdict.vips.push(allocation.take(service, new, eip, &Need::instead_of(address)));
+                    verdict.release(&[address]);
+                    verdict.corrected.push(address);
+                }
+            }
         }
+        corrections.insert(address, allocation.precedence.name(eip));
     }
     corrections
 }
@@ -164,37 +165,42 @@ fn is_valid(eip: &Eip, snapshot: &Snapshot) -> bool {
     !snapshot.issues.iter().any(|issue| issue.object == object && issue.reason.reason() == Reason::InvalidField)
 }
 
-/// Gives all holders of `old` one new address, or none of them. Returns false if they stay.
-fn move_together(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict], old: IpAddr, eip: EipIndex) -> bool {
-    let holders = holders(allocation, services, old);
+/// What happens to all holders of an address together.
+enum Correction {
+    Stay,
+    /// A write on one of them is in flight, and may be the decision to stay.
+    AwaitWrite,
+    /// [`MOVES_AFTER`] has not passed yet.
+    AwaitEip {
+        new: IpAddr,
+    },
+    Move {
+        new: IpAddr,
+    },
+}
+
+fn decide<'a>(
+    allocation: &mut Allocation<'a>,
+    services: &[ServiceVerdict],
+    holders: &[Holder<'a>],
+    old: IpAddr,
+    eip: EipIndex,
+) -> Correction {
+    let verdicts = || holders.iter().map(|holder| &services[holder.index].verdict);
     if !holders.iter().all(|holder| may_move(holder.service, allocation.snapshot)) {
-        return false;
+        return Correction::Stay;
     }
-
-    // The write in flight may be the decision to stay, so the other holders wait for it.
-    if holders.iter().any(|holder| services[holder.index].verdict.is_postponed) {
-        postpone(&holders, services);
-        return true;
+    if verdicts().any(|verdict| verdict.is_postponed) {
+        return Correction::AwaitWrite;
     }
-    if holders.iter().any(|holder| has_obstacle(&services[holder.index].verdict, old)) {
-        return false;
+    if verdicts().any(|verdict| has_obstacle(verdict, old)) {
+        return Correction::Stay;
     }
-
-    let need = Need::instead_of(old);
-    let Some(new) = address_for_all(allocation, &holders, &need, eip) else { return false };
-    if !allocation.overlay.settled.contains(&old) {
-        allocation.taken.block(new);
-        postpone(&holders, services);
-        return true;
+    match address_for_all(allocation, holders, &Need::instead_of(old), eip) {
+        None => Correction::Stay,
+        Some(new) if allocation.overlay.settled.contains(&old) => Correction::Move { new },
+        Some(new) => Correction::AwaitEip { new },
     }
-
-    for Holder { service, index } in holders {
-        let verdict = &mut services[index].verdict;
-        verdict.vips.push(allocation.take(service, new, eip, &need));
-        verdict.release(&[old]);
-        verdict.corrected.push(old);
-    }
-    true
 }
 
 /// Any write would record that these Services stay.
@@ -229,7 +235,7 @@ fn may_move(service: &Service, snapshot: &Snapshot) -> bool {
         && !service.addresses().any(|held| service.external_ips.contains(&held))
         && !has_ignored_request
         && refusal_if_served_by_other(service, snapshot).is_none()
-        && WAS_IN_EIP.iter().any(|reason| has_reason(service, *reason))
+        && service.past.trusted.was_in_eip
 }
 
 /// True if the Service gets no new address, leaves this one for another cause, could not share the new one, or would

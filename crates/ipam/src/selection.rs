@@ -100,7 +100,9 @@ pub(crate) fn has_left(service: &Service, why: NotOurs) -> bool {
         // The owner meant ironlb.
         NotOurs::OtherAnnotation if service.opt_in == OptIn::Mistaken => false,
         NotOurs::Deleting | NotOurs::NotLoadBalancer | NotOurs::OtherAnnotation => {
-            service.has_openelb_finalizer || !service.conditions.is_empty() || !service.record.addresses.is_empty()
+            service.has_openelb_finalizer
+                || service.past.trusted.has_conditions
+                || !service.past.record.addresses.is_empty()
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{ADDRESS_ASSIGNED, Port, Reason, Service, ServiceId, Settings, TrafficPolicy, WallTime};
+use ironlb_model::{Port, Service, ServiceId, Settings, TrafficPolicy, WallTime};
 
 use crate::selection::check_ours;
 
@@ -103,15 +103,6 @@ impl<'a> Sharers<'a> {
     }
 }
 
-/// True if the condition says that no other Service shares the address.
-pub(crate) fn has_reason_assigned(service: &Service) -> bool {
-    has_reason(service, Reason::Assigned)
-}
-
-pub(crate) fn has_reason(service: &Service, reason: Reason) -> bool {
-    service.condition(ADDRESS_ASSIGNED).is_some_and(|c| c.reason == reason)
-}
-
 pub(crate) fn order(service: &Service) -> (bool, WallTime, &ServiceId) {
-    (!has_reason_assigned(service), service.created, &service.id)
+    (!service.past.trusted.was_first_holder, service.created, &service.id)
 }

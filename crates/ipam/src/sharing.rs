@@ -8,12 +8,12 @@
 use std::cmp::Ordering;
 use std::net::IpAddr;
 
-use ironlb_model::{Port, Reason, Service, ServiceId, Settings, Sharing};
+use ironlb_model::{Port, Service, ServiceId, Settings, Sharing};
 
 use crate::allocatable::AllocatablePools;
 use crate::cause::{OtherService, RefusalCause};
 use crate::selection::check_ours;
-use crate::sharers::{has_reason, has_reason_assigned, have_same_nodes, order};
+use crate::sharers::{have_same_nodes, order};
 use crate::taken::Taken;
 
 /// Why two Services cannot share an address.
@@ -193,11 +193,10 @@ impl<'a> OtherHolders<'a> {
             return SharingState::Shares { with: with.id.clone() };
         }
 
-        // A Service that joined on purpose must keep its reason until the other status shows the address. With
-        // `Assigned` on both, one of them would lose the address later.
-        let has_joined = has_reason(service, Reason::Shared) || has_reason(service, Reason::SharingNotAllowed);
+        // A Service that joined on purpose must keep that fact until the other status shows the address. With two
+        // first holders, one of them would lose the address later.
         match self.pending {
-            Some(with) if has_joined => SharingState::Shares { with: with.id.clone() },
+            Some(with) if service.past.trusted.joined_on_purpose => SharingState::Shares { with: with.id.clone() },
             _ => SharingState::First,
         }
     }
@@ -209,18 +208,18 @@ fn must_release(service: &Service, other: &Service, address: IpAddr, clash: Opti
     if service.was_allocated(address) != other.was_allocated(address) {
         // Both may have the address from another load balancer. Then ironlb has only recorded it on one of them so far,
         // or the owner of that one has written the record.
-        let is_inherited = service.record.inherited.contains(&address) || service.has_same_key(other);
+        let is_inherited = service.past.record.inherited.contains(&address) || service.has_same_key(other);
         return clash.is_some() && other.was_allocated(address) && !is_inherited;
     }
 
     let may_share = clash.is_none() && consents;
-    has_reason_assigned(service)
-        && has_reason_assigned(other)
+    service.past.trusted.was_first_holder
+        && other.past.trusted.was_first_holder
         && !may_share
         && other.compare_allocation_time(service) == Ordering::Less
 }
 
-/// True if `a` comes before `b` on a shared address. The Service with the reason `Assigned` comes first, so that the
+/// True if `a` comes before `b` on a shared address. The first holder stays first, so that the
 /// order never changes.
 fn comes_first(a: &Service, b: &Service) -> bool {
     order(a) < order(b)

@@ -37,13 +37,13 @@ pub(crate) fn after_plan(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
             }
         }
         if verdict.no_longer_ours {
-            (service.record, service.conditions, service.has_openelb_finalizer) = Default::default();
+            (service.past, service.has_openelb_finalizer) = Default::default();
         } else if verdict.ours.is_ok() {
             service = with_reason(service, verdict.reason().name(), 1);
             if !verdict.is_assigned(&entry.service) {
-                service.conditions[0].status = ConditionStatus::False;
+                service.edit_conditions(|all| all[0].status = ConditionStatus::False);
             }
-            service.record.addresses = verdict.record(&entry.service).addresses;
+            service.past.record.addresses = verdict.record(&entry.service).addresses;
             service.has_openelb_finalizer = false;
         }
         after.services.insert(service.id.clone(), Arc::new(service));

@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Allocated, EipName, FamilyPolicy, IpFamily, Reason, Record, Service, ServiceId, ShortVec};
+use ironlb_model::{EipName, FamilyPolicy, IpFamily, Service, ServiceId, ShortVec};
 
 use crate::cause::RefusalCause;
-use crate::requested::{allocation_of, requested_eip_message, wanted_families};
+use crate::requested::wanted_families;
 use crate::selection::NotOurs;
 
 /// An entry of a [`Plan`](crate::Plan): a verdict, with the version of the Service that it was made for.
@@ -151,25 +151,6 @@ impl Verdict {
         self.held_or_missing().filter(has_sibling).map(IpFamily::of)
     }
 
-    /// The reason of the condition `ironlb.io/AddressAssigned`. The next plan reads it: only a Service with `Assigned`
-    /// gives way after a race of two leaders.
-    #[must_use]
-    pub fn reason(&self) -> Reason {
-        let notes = self.notes.iter().filter(|note| !matches!(note, RefusalCause::SecondFamilyMissing { .. }));
-        // These two warnings hide no other note. Of equal notes, the first one wins.
-        let note = notes.min_by_key(|note| match note {
-            RefusalCause::HeldAgainstSelectors { .. } => 2,
-            RefusalCause::NoLongerSelected { .. } => 1,
-            _ => 0,
-        });
-
-        match self.unmet.first().or(note) {
-            Some(cause) => cause.reason(),
-            None if self.vips.iter().any(|vip| vip.shared_with.is_some()) => Reason::Shared,
-            None => Reason::Assigned,
-        }
-    }
-
     /// True if the Service has an address, and one of each family if it requires both.
     #[must_use]
     pub fn is_assigned(&self, service: &Service) -> bool {
@@ -196,101 +177,6 @@ impl Verdict {
         }
         service.is_closed(IpFamily::of(address)) && (is_shown || self.is_served_alone())
     }
-
-    /// The record on the Service after the verdict is applied.
-    #[must_use]
-    pub fn record(&self, service: &Service) -> Record {
-        let addresses = self.allocations_to_record(service);
-        let unannounced = addresses.iter().map(|one| one.ip).filter(|ip| self.is_unannounced(*ip, service)).collect();
-
-        let mut ignored_requests = Vec::new();
-        let mut overridden = Vec::new();
-        if let Some(details) = &service.details
-            && !addresses.is_empty()
-        {
-            if let Some((_, requested)) = &details.ignored {
-                ignored_requests = requested.to_vec();
-            }
-            overridden = details.overridden.clone();
-        }
-
-        let inherited = self.inherited(service);
-        Record { addresses, ignored_requests, overridden, unannounced, inherited }
-    }
-
-    /// The message of the condition `ironlb.io/RequestedEip`. `None` if the Service needs no such condition.
-    #[must_use]
-    pub fn requested_eip(&self, service: &Service) -> Option<String> {
-        requested_eip_message(self.addresses().map(|address| self.entry_for(address, service)), self.reason())
-    }
-
-    /// True if no node had announced this address at the last write, or if another host may have it by now.
-    fn is_unannounced(&self, address: IpAddr, service: &Service) -> bool {
-        if service.has_in_status(address) {
-            return service.marks(address).is_unannounced;
-        }
-        let mut new = self.vips.iter().filter(|vip| vip.address == address);
-        new.any(|vip| !vip.is_restored || !was_live(address, service)) || service.record.unannounced.contains(&address)
-    }
-
-    /// The addresses that the Service holds, and those that it may still get back.
-    fn allocations_to_record(&self, service: &Service) -> ShortVec<Allocated> {
-        // Until the Service has a vip, an address of another load balancer stays in `inherited`.
-        let held = self.held_or_missing().filter(|_| !self.vips.is_empty()).map(|ip| self.entry_for(ip, service));
-
-        // An address that is only missing from the status can come back, unless ironlb itself takes it away.
-        let families = wanted_families(service);
-        let may_return = |old: &&Allocated| {
-            let is_replaced = self.addresses().any(|held| is_sibling(held, old.ip));
-            families.contains(&IpFamily::of(old.ip)) && !self.released.contains(&old.ip) && !is_replaced
-        };
-        let recorded = service.record.addresses.iter().filter(may_return).cloned();
-
-        let mut entries = ShortVec::<Allocated>::new();
-        for entry in held.chain(recorded) {
-            if entries.len() < Record::MAX_ADDRESSES && entries.iter().all(|other| other.ip != entry.ip) {
-                entries.push(entry);
-            }
-        }
-        entries
-    }
-
-    /// Records the Eip that the Service names now. But an address that waits to move to that Eip keeps its old entry,
-    /// because only the old name shows that the move is still due. So does a missing address.
-    fn entry_for(&self, ip: IpAddr, service: &Service) -> Allocated {
-        let keeps_old = self.outdated.contains(&ip) || !self.holds(ip);
-        let old = if keeps_old { allocation_of(service, ip) } else { None };
-        old.unwrap_or_else(|| Allocated { ip, requested_eip: service.wanted_eip.clone() })
-    }
-
-    /// The addresses of another load balancer to record. The record outlasts the status, and ends when ironlb serves
-    /// the Service.
-    fn inherited(&self, service: &Service) -> Vec<IpAddr> {
-        if !self.vips.is_empty() {
-            return Vec::new();
-        }
-        match self.unmet.first() {
-            Some(RefusalCause::HeldByOther { by: Some(_), .. }) => {
-                let first_of = |family| service.addresses().find(|address| IpFamily::of(*address) == family);
-                // The first address of each family must fit, however many the other family has.
-                let mut inherited: Vec<IpAddr> = IpFamily::ALL.into_iter().filter_map(first_of).collect();
-                for address in service.addresses() {
-                    if inherited.len() < Record::MAX_ADDRESSES && !inherited.contains(&address) {
-                        inherited.push(address);
-                    }
-                }
-                inherited
-            }
-            _ => service.record.inherited.clone(),
-        }
-    }
-}
-
-/// True if this cluster announced the restored address a moment ago: it is from another load balancer, or another
-/// controller has cleared the status and left ironlb's conditions. A backup or an edited record shows neither.
-fn was_live(address: IpAddr, service: &Service) -> bool {
-    let is_adopted = service.record.allocated().all(|own| own != address);
-    is_adopted || (service.was_served() && !service.has_address())
 }
 
 /// True if these are two addresses of one family.

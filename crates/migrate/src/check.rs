@@ -75,7 +75,7 @@ impl Record {
                 continue;
             }
             let addresses = match self.0.get(&service.id) {
-                Some(old) if service.is_assigned() || !service.has_address() => old.clone(),
+                Some(old) if service.past.trusted.was_assigned || !service.has_address() => old.clone(),
                 _ => service.addresses().collect(),
             };
             entries.insert(service.id.clone(), addresses);
@@ -160,7 +160,7 @@ fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet
 
 /// Makes a harmless result an error if the Service has an address of a family without source ranges.
 fn with_source_ranges((severity, result): (Severity, String), service: &Service) -> (Severity, String) {
-    match incomplete_source_ranges(service, service.was_served()) {
+    match incomplete_source_ranges(service, service.past.trusted.was_served) {
         Some(message) if severity != Severity::Error => {
             (Severity::Error, format!("AT RISK: {}: {message}", Reason::SourceRangesIncomplete))
         }

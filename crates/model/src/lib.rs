@@ -91,11 +91,12 @@ pub use rules::{
 };
 pub use selector::{Operator, Requirement, Selector};
 pub use service::endpoints::{Endpoint, Endpoints, PodAddress, PodKey, SliceTargets};
+pub use service::past::{Past, Trusted, requested_eip_message};
 pub use service::record::{Allocated, Record};
 pub use service::reduced::{ReducedEndpoints, ReducedMap};
 pub use service::reducer::Reducer;
 pub use service::request::{Request, RequestDetails, RequestSource};
-pub use service::route_restrictions::Marks;
+pub use service::route_restrictions::{Marks, Restrictions};
 pub use service::service_map::{EndpointsMap, Replaced, ServiceMap};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, PortName, Service, ShortVec, TrafficPolicy,

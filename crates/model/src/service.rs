@@ -1,6 +1,7 @@
 //! A Service and its conditions.
 
 pub(crate) mod endpoints;
+pub(crate) mod past;
 pub(crate) mod record;
 pub(crate) mod reduced;
 pub(crate) mod reducer;
@@ -17,10 +18,9 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::well_known::annotation;
-use crate::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUESTED_EIP, ROUTE_RESTRICTIONS};
 use crate::{
-    EipName, IpFamily, Labels, Prefix, Reason, Record, RequestDetails, RequestSource, ResourceVersion, ServiceId,
-    Settings, WallTime,
+    EipName, IpFamily, Labels, Past, Prefix, RequestDetails, RequestSource, ResourceVersion, ServiceId, Settings,
+    WallTime,
 };
 
 /// A list that mostly has one element, and then needs no memory on the heap.
@@ -204,8 +204,8 @@ pub struct Service {
     pub requested_unreadable: Option<String>,
     /// `None` on most Services, which saves memory.
     pub details: Option<Box<RequestDetails>>,
-    /// Annotation `ironlb.io/allocation`.
-    pub record: Record,
+    /// What ironlb has stored on the Service.
+    pub past: Past,
     /// `spec.clusterIPs`. kube-proxy handles them on every node.
     pub cluster_addresses: Vec<IpAddr>,
     /// `spec.externalIPs`. kube-proxy handles them on every node, and the owner of the Service can write any address
@@ -254,11 +254,6 @@ pub struct Service {
     /// The last other controller that wrote the status, from `managedFields`. A controller that wrote the addresses
     /// comes first. The API server does not record a controller that only removes fields.
     pub status_writer: Option<String>,
-    /// The conditions that ironlb writes.
-    pub conditions: Vec<Condition>,
-    /// When the Service got its addresses: the time of condition `ironlb.io/AddressAssigned`. If two leaders allocated
-    /// one address to two Services, the Service with the later time loses the address.
-    pub assigned_at: Option<WallTime>,
 }
 
 impl Service {
@@ -289,9 +284,13 @@ impl Service {
         // announced until the controller has corrected the annotation.
         let has_record = self.addresses().any(|address| self.was_allocated(address));
         let is_ours = move |vip: IpAddr| {
-            if has_record { self.was_allocated(vip) } else { self.was_served() && !self.marks(vip).is_unserved }
+            if has_record {
+                self.was_allocated(vip)
+            } else {
+                self.past.trusted.was_served && !self.past.marks(vip).is_unserved
+            }
         };
-        self.addresses().filter(move |vip| is_served && (is_ours(*vip) || self.marks(*vip).is_without_eip))
+        self.addresses().filter(move |vip| is_served && (is_ours(*vip) || self.past.marks(*vip).is_without_eip))
     }
 
     /// True if it is certain that kube-proxy admits every client of this family.
@@ -361,10 +360,17 @@ impl Service {
         self.eip_source.and_then(RequestSource::annotation).unwrap_or(annotation::EIP)
     }
 
-    /// The condition of this type.
+    /// ironlb's conditions, to show them or to compare them. Decisions read [`Self::past`] instead, and `make check`
+    /// keeps it so.
     #[must_use]
-    pub fn condition(&self, kind: &str) -> Option<&Condition> {
-        self.conditions.iter().find(|c| c.kind == kind)
+    pub fn shown_conditions(&self) -> &[Condition] {
+        self.past.trusted.conditions()
+    }
+
+    /// The one of [`Self::shown_conditions`] that has this type.
+    #[must_use]
+    pub fn shown_condition(&self, kind: &str) -> Option<&Condition> {
+        self.shown_conditions().iter().find(|c| c.kind == kind)
     }
 
     /// True if ironlb or OpenELB allocated this address to the Service. Other controllers can write the status, too.
@@ -372,9 +378,9 @@ impl Service {
     /// This trusts the record, which a tenant can edit. To grant a permission, use [`Self::has_address_from_ironlb`].
     #[must_use]
     pub fn was_allocated(&self, address: IpAddr) -> bool {
-        match self.record.addresses.as_slice() {
+        match self.past.record.addresses.as_slice() {
             // `kubectl replace` removes the annotation, but not the conditions.
-            [] => (self.has_openelb_finalizer || self.was_served()) && !self.marks(address).is_unserved,
+            [] => (self.has_openelb_finalizer || self.past.trusted.was_served) && !self.past.marks(address).is_unserved,
             given => given.iter().any(|allocated| allocated.ip == address),
         }
     }
@@ -383,59 +389,34 @@ impl Service {
     /// status.
     #[must_use]
     pub fn has_address_from_ironlb(&self) -> bool {
-        self.is_load_balancer && self.was_served() && self.has_address()
-    }
-
-    /// True if the conditions show that the Service had an address from ironlb at the last write.
-    ///
-    /// This does not say which address, or that the status still shows one.
-    #[must_use]
-    pub fn was_served(&self) -> bool {
-        // A Service that requires two families and has one is not "assigned".
-        self.is_assigned() || self.condition(ANNOUNCED).is_some()
-    }
-
-    /// True if the controller has reported that an address of this Service is in no Eip.
-    #[must_use]
-    pub fn shows_address_without_eip(&self) -> bool {
-        // Other problems take precedence in the reason of `AddressAssigned`.
-        let mut shown = [ADDRESS_ASSIGNED, ROUTE_RESTRICTIONS].into_iter().filter_map(|kind| self.condition(kind));
-        shown.any(|condition| condition.reason == Reason::AddressNotInEip)
-    }
-
-    /// True if the controller has reported that other software announces an address of this Service.
-    #[must_use]
-    pub fn shows_external(&self) -> bool {
-        self.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::External)
-    }
-
-    /// True if the controller has reported that a node has an address of this Service on purpose.
-    #[must_use]
-    pub fn shows_on_node(&self) -> bool {
-        self.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::OnNode)
+        self.is_load_balancer && self.past.trusted.was_served && self.has_address()
     }
 
     /// True if the opt-in annotation has changed since ironlb last wrote the conditions, and does not mean ironlb now.
     #[must_use]
     pub fn has_opted_out(&self) -> bool {
         matches!(self.opt_in, OptIn::Absent | OptIn::Other)
-            && !self.conditions.is_empty()
-            && self.condition(OPTED_IN).map(|shown| shown.status) != self.opt_in.status()
+            && self.past.trusted.has_conditions
+            && self.past.trusted.opted_in != self.opt_in.status()
     }
 
     /// The order of the Services that hold one address: the Service that got the address first, then the older Service,
     /// then the name.
     #[must_use]
     pub fn compare_allocation_time(&self, other: &Self) -> Ordering {
-        (self.assigned_at, self.created, &self.id).cmp(&(other.assigned_at, other.created, &other.id))
+        (self.past.trusted.assigned_at, self.created, &self.id).cmp(&(
+            other.past.trusted.assigned_at,
+            other.created,
+            &other.id,
+        ))
     }
 
     /// True if the Service is no LoadBalancer, has only its cluster IPs, and has nothing that the controller must
     /// remove.
     #[must_use]
     pub fn is_internal(&self) -> bool {
-        let has_traces = self.record != Record::default()
-            || !self.conditions.is_empty()
+        let has_traces = !self.past.record.is_empty()
+            || self.past.trusted.has_conditions
             || self.eip_label.is_some()
             || self.has_openelb_finalizer;
         !self.is_load_balancer && self.ingress.is_empty() && self.external_ips.is_empty() && !has_traces
@@ -445,7 +426,9 @@ impl Service {
     /// it take the address over from another host.
     #[must_use]
     pub fn asks_for(&self, address: IpAddr) -> bool {
-        self.requested.contains(&address) || self.external_ips.contains(&address) || self.marks(address).is_restored
+        self.requested.contains(&address)
+            || self.external_ips.contains(&address)
+            || self.past.marks(address).is_restored
     }
 
     /// Keeps only the fields that speakers read, so that changes of the others cause no decision on the nodes. `None`
@@ -460,13 +443,12 @@ impl Service {
             self.ports.split_off(&first_unread);
             self.port_names = self.port_names.into_iter().filter(|(port, _)| *port < first_unread).collect();
         }
-        let unannounced = self.addresses().filter(|address| self.is_marked_only_in_record(*address)).collect();
-        self.record = Record { unannounced, ..Record::of(self.record.allocated()) };
-        self.trim_conditions();
+        self.past = self.past.trimmed(self.addresses());
         self.ingress.shrink_to_fit();
 
         // A request matters to speakers only while its address is new.
-        let requested = self.requested.iter().copied().filter(|address| self.marks(*address).is_unannounced).collect();
+        let requested =
+            self.requested.iter().copied().filter(|address| self.past.marks(*address).is_unannounced).collect();
 
         let sharing_key = self.details.and_then(|details| details.sharing_key);
         let details = sharing_key.is_some().then(|| Box::new(RequestDetails { sharing_key, ..Default::default() }));
@@ -492,20 +474,6 @@ impl Service {
         })
     }
 
-    fn trim_conditions(&mut self) {
-        // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, that a mark in
-        // the record counts, or that an address without an Eip has both protocols, is on a node, or is external.
-        let is_needed =
-            !self.is_assigned() || !self.record.unannounced.is_empty() || self.shows_on_node() || self.shows_external();
-        self.conditions.retain(|shown| shown.kind != REQUESTED_EIP);
-        self.conditions.retain(|shown| shown.kind != ANNOUNCED || is_needed || shown.reason == Reason::Layer2AndBgp);
-        self.conditions.shrink_to_fit();
-
-        for condition in self.conditions.iter_mut().filter(|shown| shown.kind != ROUTE_RESTRICTIONS) {
-            condition.message = String::new();
-        }
-    }
-
     /// The name of one of its ports.
     #[must_use]
     pub fn port_name(&self, port: Port) -> &str {
@@ -517,18 +485,13 @@ impl Service {
     pub fn may_have_unread_ports(&self) -> bool {
         self.ports.len() >= SPEAKER_PORTS
     }
-
-    /// True if condition `ironlb.io/AddressAssigned` is `True`.
-    #[must_use]
-    pub fn is_assigned(&self) -> bool {
-        self.condition(ADDRESS_ASSIGNED).is_some_and(|condition| condition.status == ConditionStatus::True)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::service;
+    use crate::{ADDRESS_ASSIGNED, Record, Trusted};
 
     /// The controller ignores the changes of an internal Service.
     #[test]
@@ -543,8 +506,14 @@ mod tests {
 
         assert!(clean().is_internal());
         for (left, service) in [
-            ("record", Service { record: Record::of([[192, 0, 2, 1].into()]), ..clean() }),
-            ("condition", Service { conditions: vec![assigned], ..clean() }),
+            (
+                "record",
+                Service { past: Past { record: Record::of([[192, 0, 2, 1].into()]), ..Past::default() }, ..clean() },
+            ),
+            (
+                "condition",
+                Service { past: Past { trusted: Trusted::read(vec![assigned], None), ..Past::default() }, ..clean() },
+            ),
             ("label", Service { eip_label: Some("a".into()), ..clean() }),
             ("finalizer", Service { has_openelb_finalizer: true, ..clean() }),
         ] {

@@ -179,8 +179,10 @@ impl<R: Reported, E> Snapshot<R, E> {
     ///
     /// The condition decides, and not the record, because a tenant can edit annotations but not the status.
     pub fn foreign_addresses(&self) -> impl Iterator<Item = (IpAddr, &Service)> {
-        let waiting =
-            self.services.values().filter(|one| !one.is_assigned() && !one.deleting && self.settings.serves(one));
+        let waiting = self
+            .services
+            .values()
+            .filter(|one| !one.past.trusted.was_assigned && !one.deleting && self.settings.serves(one));
         waiting.flat_map(|service| service.addresses().map(move |address| (address, service.as_ref())))
     }
 

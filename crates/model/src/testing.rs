@@ -26,7 +26,7 @@ pub(crate) fn service(vips: &[IpAddr]) -> Service {
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
         details: None,
-        record: Record::of(vips.iter().copied()),
+        past: Past { record: Record::of(vips.iter().copied()), ..Default::default() },
         families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::default(),
         traffic_policy: TrafficPolicy::Cluster,
@@ -46,8 +46,6 @@ pub(crate) fn service(vips: &[IpAddr]) -> Service {
         eip_label: None,
         has_openelb_finalizer: false,
         ingress: vips.iter().map(|vip| IngressAddress::Ip(*vip)).collect(),
-        conditions: Vec::new(),
-        assigned_at: None,
         status_writer: None,
     }
 }

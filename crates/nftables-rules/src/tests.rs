@@ -13,6 +13,7 @@ use ironlb_model::{
     NodeFaults, NodeName, Peering, Pool, Port, Prefix, Reducer, Rejected, RoutingNumbers, Rules, Service, ServiceId,
     ServiceMap, Timestamp, TrafficPolicy, Transport,
 };
+use ironlb_testkit::ServiceWith;
 use ironlb_testkit::site::{
     edit_eip, edit_node, edit_service, eip, interface, interfaces, ip, node_address, node_name, put_endpoints,
     put_service, service, site, vip,
@@ -679,14 +680,16 @@ fn eip_that_only_allocates_has_no_routes_and_no_rules_even_after_its_deletion() 
     edit_service(&mut node.site, "s0", |service| {
         let status = ironlb_model::ConditionStatus::True;
         let shown = [("ironlb.io/AddressAssigned", "AddressNotInEip"), ("ironlb.io/Announced", "External")];
-        service.conditions = shown
-            .map(|(kind, reason)| ironlb_model::Condition {
-                kind: kind.into(),
-                status,
-                reason: reason.into(),
-                message: String::new(),
-            })
-            .into();
+        service.set_conditions(
+            shown
+                .map(|(kind, reason)| ironlb_model::Condition {
+                    kind: kind.into(),
+                    status,
+                    reason: reason.into(),
+                    message: String::new(),
+                })
+                .into(),
+        );
         *service = service.clone().trimmed().unwrap();
     });
     assert!(is_silent(&node));

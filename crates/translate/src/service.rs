@@ -7,11 +7,11 @@ use std::net::IpAddr;
 use ironlb_api::names::{annotation, condition, finalizer, label, manager};
 use ironlb_model::well_known::LOAD_BALANCER_CLASS;
 use ironlb_model::{
-    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, IssueReason, ObjectRef, OptIn, Port,
-    PortName, Prefix, Request, Service, ServiceId, TrafficPolicy, Transport,
+    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, IssueReason, ObjectRef, OptIn, Past, Port,
+    PortName, Prefix, Request, Service, ServiceId, TrafficPolicy, Transport, Trusted,
 };
 use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ManagedFieldsEntry, ObjectMeta};
 
 use crate::problems::{Problems, non_blank};
 use crate::quote::quoted;
@@ -53,7 +53,6 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
 
     let status = object.status.as_ref();
     let shown = status.and_then(|s| s.load_balancer.as_ref()?.ingress.as_deref()).unwrap_or_default();
-    let conditions = status.and_then(|status| status.conditions.as_deref());
     let ranges = spec.load_balancer_source_ranges.as_deref().filter(|all| !all.is_empty());
     let annotated_ranges =
         non_blank(metadata::annotation(meta, annotation::SOURCE_RANGES)).filter(|_| ranges.is_none());
@@ -75,7 +74,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         eip_source: None,
         requested_unreadable: None,
         details: None,
-        record: metadata::annotation(meta, annotation::ALLOCATION).map(record).unwrap_or_default(),
+        past: past(meta, status.and_then(|status| status.conditions.as_deref())),
         cluster_addresses: spec.cluster_ips.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
         external_ips: spec.external_ips.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
         families: spec.ip_families.iter().flatten().filter_map(|family| family_of(family)).collect(),
@@ -103,9 +102,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         has_openelb_finalizer: finalizer::OF_SERVICES.iter().any(|finalizer| metadata::has_finalizer(meta, finalizer)),
         ingress: shown.iter().map(ingress).collect(),
         proxied: proxied(shown),
-        conditions: metadata::conditions(conditions, |kind| OWN_CONDITIONS.contains(&kind)),
         status_writer: status_writer(meta),
-        assigned_at: metadata::condition_times(conditions).get(condition::ADDRESS_ASSIGNED).copied(),
         id,
     };
 
@@ -121,6 +118,13 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         "kube-proxy ignores it, so it keeps no client out; put the ranges into spec.loadBalancerSourceRanges",
     );
     (read, problems.issues)
+}
+
+fn past(meta: &ObjectMeta, conditions: Option<&[Condition]>) -> Past {
+    let own = metadata::conditions(conditions, |kind| OWN_CONDITIONS.contains(&kind));
+    let assigned_at = metadata::condition_times(conditions).get(condition::ADDRESS_ASSIGNED).copied();
+    let record = metadata::annotation(meta, annotation::ALLOCATION).map_or_default(record);
+    Past { record, trusted: Trusted::read(own, assigned_at) }
 }
 
 /// True if this list of ranges has no `/0`, which many charts write by default.

@@ -162,20 +162,22 @@ fn write_service(snapshot: &mut Snapshot, patch: &ServicePatch) {
     service.version = ResourceVersion(service.version.0 + 1);
     if let Some(ingress) = &patch.ingress {
         service.ingress = ingress.clone().into();
-        service.assigned_at = Some(WallTime(0));
+        service.past.trusted.assigned_at = Some(WallTime(0));
     }
     if let Some(record) = &patch.record {
-        service.record = record.clone();
+        service.past.record = record.clone();
     }
     if let Some(Change::Set(label)) = &patch.label {
         service.eip_label = Some(label.clone());
     }
+    let mut conditions = service.shown_conditions().to_vec();
     for write in &patch.conditions {
         if let ConditionWrite::Set { condition, .. } = write {
-            service.conditions.retain(|c| c.kind != condition.kind);
-            service.conditions.push(condition.clone());
+            conditions.retain(|c| c.kind != condition.kind);
+            conditions.push(condition.clone());
         }
     }
+    service.past.trusted = ironlb_model::Trusted::read(conditions, service.past.trusted.assigned_at);
 }
 
 fn eip(name: &str, range: AddressRange) -> Eip {
@@ -210,7 +212,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         eip_source: None,
         overruled_request: None,
         requested_unreadable: None,
-        record: ironlb_model::Record::default(),
+        past: Default::default(),
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
         details: None,
@@ -233,8 +235,6 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         eip_label: None,
         has_openelb_finalizer: false,
         ingress: ShortVec::new(),
-        conditions: Vec::new(),
-        assigned_at: None,
         status_writer: None,
         id,
     }

@@ -68,7 +68,7 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
                 s.deleting = deleting;
                 s.requested.extend(requested);
                 s.wanted_eip = named.map(Into::into);
-                s.record = ironlb_model::Record::of(remembered);
+                s.past.record = ironlb_model::Record::of(remembered);
                 if local {
                     s.traffic_policy = TrafficPolicy::Local;
                 }
@@ -84,8 +84,8 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
                 }
                 if has_condition && held.is_some() {
                     let reason = if s.requested.is_empty() { "Assigned" } else { "Shared" };
-                    s.conditions = vec![assigned(reason)];
-                    s.assigned_at = Some(WallTime(created));
+                    s.set_conditions(vec![assigned(reason)]);
+                    s.past.trusted.assigned_at = Some(WallTime(created));
                 }
             })
         },
@@ -98,14 +98,14 @@ fn add_further_addresses(service: &mut Service, further: &BTreeSet<IpAddr>, is_l
         if service.has_address() && !service.has_in_status(ip) {
             service.ingress.push(IngressAddress::Ip(ip));
         }
-        if !service.record.is_empty() && service.record.allocated().all(|recorded| recorded != ip) {
-            service.record.addresses.push(Allocated { ip, requested_eip: None });
+        if !service.past.record.is_empty() && service.past.record.allocated().all(|recorded| recorded != ip) {
+            service.past.record.addresses.push(Allocated { ip, requested_eip: None });
         }
     }
     if is_listed && service.has_address() {
         service.requested = service.addresses().collect();
     } else if is_listed {
-        service.requested = service.record.allocated().collect();
+        service.requested = service.past.record.allocated().collect();
     }
 }
 

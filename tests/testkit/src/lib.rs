@@ -26,7 +26,7 @@ use ironlb_model::{
     EipStatus, FamilyPolicy, IngressAddress, InterfaceName, IpFamily, Labels, MacAddr, Namespace, Node, NodeName,
     OptIn, Pool, Port, Prefix, Record, ReportedConflict, ReportedInterface, Reservation, Reservee, ResourceVersion,
     Selector, Service, ServiceId, ServicePatch, Sharing, ShortVec, Snapshot, SpeakerReport, Timestamp, TrafficPolicy,
-    Transport, WallTime, WithheldVip, successor,
+    Transport, Trusted, WallTime, WithheldVip, successor,
 };
 
 pub fn ip(text: &str) -> IpAddr {
@@ -73,7 +73,7 @@ pub fn service(id: &str) -> Service {
         eip_source: None,
         overruled_request: None,
         requested_unreadable: None,
-        record: Record::default(),
+        past: Default::default(),
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
         details: None,
@@ -96,8 +96,6 @@ pub fn service(id: &str) -> Service {
         eip_label: None,
         has_openelb_finalizer: false,
         ingress: ShortVec::new(),
-        conditions: Vec::new(),
-        assigned_at: None,
         status_writer: None,
         id,
     }
@@ -107,24 +105,31 @@ pub fn service(id: &str) -> Service {
 pub fn mark_unannounced(service: &mut Service) {
     let marks = ironlb_model::Marks { is_unannounced: true, ..Default::default() };
     let entries: Vec<String> = service.addresses().filter_map(|address| marks.entry(address, "")).collect();
-    service.conditions.retain(|condition| condition.kind != ROUTE_RESTRICTIONS);
-    service.conditions.push(Condition {
-        kind: ROUTE_RESTRICTIONS.into(),
-        status: ConditionStatus::True,
-        reason: ironlb_model::Reason::CopiedFromEip.name().into(),
-        message: entries.join("; "),
+    service.edit_conditions(|all| all.retain(|condition| condition.kind != ROUTE_RESTRICTIONS));
+    service.edit_conditions(|all| {
+        all.push(Condition {
+            kind: ROUTE_RESTRICTIONS.into(),
+            status: ConditionStatus::True,
+            reason: ironlb_model::Reason::CopiedFromEip.name().into(),
+            message: entries.join("; "),
+        })
     });
 }
 
 /// Makes the addresses of the Service count as announced, and as not hidden.
 pub fn remove_address_marks(service: &mut Service) {
-    service.conditions.retain(|condition| condition.kind != ROUTE_RESTRICTIONS);
-    service.record.unannounced.clear();
+    service.edit_conditions(|all| all.retain(|condition| condition.kind != ROUTE_RESTRICTIONS));
+    service.past.record.unannounced.clear();
 }
 
 /// Builder methods for a [`Service`], so that a test names only the fields that matter.
 pub trait ServiceWith: Sized {
     fn with(self, change: impl FnOnce(&mut Service)) -> Self;
+    /// Changes ironlb's conditions, and reads their facts again.
+    fn edit_conditions(&mut self, change: impl FnOnce(&mut Vec<Condition>));
+    fn set_conditions(&mut self, conditions: Vec<Condition>) {
+        self.edit_conditions(|all| *all = conditions);
+    }
     fn eip(self, name: &str) -> Self;
     fn requested(self, addresses: &[&str]) -> Self;
     fn key(self, key: &str) -> Self;
@@ -137,6 +142,11 @@ pub trait ServiceWith: Sized {
 }
 
 impl ServiceWith for Service {
+    fn edit_conditions(&mut self, change: impl FnOnce(&mut Vec<Condition>)) {
+        let mut conditions = self.shown_conditions().to_vec();
+        change(&mut conditions);
+        self.past.trusted = Trusted::read(conditions, self.past.trusted.assigned_at);
+    }
     fn with(mut self, change: impl FnOnce(&mut Service)) -> Self {
         change(&mut self);
         self
@@ -346,22 +356,22 @@ pub fn patched(service: &Service, patch: &ServicePatch, now: WallTime) -> Servic
         None => {}
     }
     if let Some(record) = &patch.record {
-        after.record = record.clone();
+        after.past.record = record.clone();
     }
     for write in &patch.conditions {
         match write {
             ConditionWrite::Set { condition, transition } => {
-                after.conditions.retain(|c| c.kind != condition.kind);
-                after.conditions.push(condition.clone());
+                after.edit_conditions(|all| all.retain(|c| c.kind != condition.kind));
+                after.edit_conditions(|all| all.push(condition.clone()));
                 if *transition && condition.kind == ADDRESS_ASSIGNED {
-                    after.assigned_at = Some(now);
+                    after.past.trusted.assigned_at = Some(now);
                 }
             }
-            ConditionWrite::Remove { kind } => after.conditions.retain(|c| c.kind != *kind),
+            ConditionWrite::Remove { kind } => after.edit_conditions(|all| all.retain(|c| c.kind != *kind)),
         }
     }
-    if !after.conditions.iter().any(|c| c.kind == ADDRESS_ASSIGNED) {
-        after.assigned_at = None;
+    if !after.shown_conditions().iter().any(|c| c.kind == ADDRESS_ASSIGNED) {
+        after.past.trusted.assigned_at = None;
     }
     after.has_openelb_finalizer &= !patch.remove_finalizer;
     after
@@ -401,13 +411,13 @@ pub fn ready() -> Condition {
 pub fn with_reason(s: Service, reason: &str, at: i64) -> Service {
     let reason = reason.into();
     s.with(|s| {
-        s.assigned_at = Some(WallTime(at));
-        s.conditions = vec![Condition {
+        s.past.trusted.assigned_at = Some(WallTime(at));
+        s.set_conditions(vec![Condition {
             kind: ADDRESS_ASSIGNED.into(),
             status: ConditionStatus::True,
             reason,
             message: String::new(),
-        }];
+        }]);
     })
 }
 

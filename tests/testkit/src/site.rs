@@ -8,9 +8,11 @@ use std::sync::Arc;
 use ironlb_model::{
     ADDRESS_ASSIGNED, AddressRange, Announcement, Asn, Condition, ConditionStatus, Eip, EipName, Endpoint, Endpoints,
     EndpointsMap, FamilyPolicy, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName,
-    OptIn, PodKey, Pool, Port, Prefix, ReportedInterface, ResourceVersion, RouterIdentity, Service, ServiceId,
-    ServiceMap, SpeakerSummary, TrafficPolicy, Transport, WallTime,
+    OptIn, Past, PodKey, Pool, Port, Prefix, Record, ReportedInterface, ResourceVersion, RouterIdentity, Service,
+    ServiceId, ServiceMap, SpeakerSummary, TrafficPolicy, Transport, WallTime,
 };
+
+use crate::ServiceWith;
 
 type Snapshot<E = EndpointsMap> = ironlb_model::Snapshot<SpeakerSummary, E>;
 
@@ -53,7 +55,7 @@ pub fn service(name: &str, vips: &[IpAddr]) -> Service {
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
         details: None,
-        record: ironlb_model::Record::of(vips.iter().copied()),
+        past: Past { record: Record::of(vips.iter().copied()), ..Past::default() },
         families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::default(),
         traffic_policy: TrafficPolicy::Cluster,
@@ -73,8 +75,6 @@ pub fn service(name: &str, vips: &[IpAddr]) -> Service {
         eip_label: None,
         has_openelb_finalizer: false,
         ingress: vips.iter().map(|vip| IngressAddress::Ip(*vip)).collect(),
-        conditions: Vec::new(),
-        assigned_at: None,
         status_writer: None,
     }
 }
@@ -239,7 +239,7 @@ pub fn filled_and_trimmed<E: Clone>(site: &Snapshot<E>) -> [Snapshot<E>; 2] {
         service.cluster_addresses = vec![ip("10.96.0.1")];
         service.families = [IpFamily::V6].into();
         service.status_writer = Some("kubectl".to_owned());
-        service.conditions = vec![condition(ADDRESS_ASSIGNED), condition("Announced")];
+        service.set_conditions(vec![condition(ADDRESS_ASSIGNED), condition("Announced")]);
     }
     let mut trimmed = filled.clone();
     let services = filled.services.values().filter_map(|service| Service::clone(service).trimmed());
@@ -257,7 +257,7 @@ pub fn put_endpoints<V: From<Endpoints>>(site: &mut Snapshot<ServiceMap<V>>, nam
 
 /// Removes ironlb's marks from the Service, as if another load balancer had written its address.
 pub fn make_foreign<E>(site: &mut Snapshot<E>, name: &str) {
-    edit_service(site, name, |service| (service.record, service.conditions) = Default::default());
+    edit_service(site, name, |service| service.past = Default::default());
 }
 
 /// Gives the Service ready pods on some nodes, and on others terminating pods that still serve.

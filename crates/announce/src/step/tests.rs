@@ -5,6 +5,7 @@ use ironlb_model::{ADDRESS_ASSIGNED, Announcement, Condition, ConditionStatus, I
 
 use super::*;
 use crate::kube_proxy::KUBE_PROXY_WAIT;
+use crate::site::ServiceWith;
 use crate::site::{
     edit_node, edit_service, interfaces, node_address, node_name, put_endpoints, put_rollout, site, vip,
 };
@@ -65,7 +66,7 @@ fn a_speaker_that_starts_announces_a_vip_whose_eip_was_deleted_before() {
         let mut site = site(1, 1);
         site.eips.clear();
         edit_service(&mut site, "s0", |service| service.ingress = [IngressAddress::Ip(address)].into());
-        edit_service(&mut site, "s0", |service| service.record = ironlb_model::Record::of([address]));
+        edit_service(&mut site, "s0", |service| service.past.record = ironlb_model::Record::of([address]));
         let settings = |site: &Snapshot| {
             let mut memory = Memory::default();
             let _ = step(site, &view(), &mut memory, at(0));
@@ -80,7 +81,7 @@ fn a_speaker_that_starts_announces_a_vip_whose_eip_was_deleted_before() {
             reason: "AddressNotInEip".into(),
             message: String::new(),
         };
-        edit_service(&mut site, "s0", |service| service.conditions = vec![assigned]);
+        edit_service(&mut site, "s0", |service| service.set_conditions(vec![assigned]));
         assert_eq!(settings(&site), Some(announcement));
     }
 }

@@ -50,7 +50,7 @@ fn service(page: &Page<'_>, is_alone: bool) -> Value {
         "loadBalancerSourceRanges": explanation.service.source_ranges,
         "searches": (page.is_decided() && !explanation.families.is_empty()).then(|| searches.collect::<Vec<_>>()),
         "addresses": addresses.collect::<Vec<_>>(),
-        "conditions": explanation.service.conditions.iter().map(condition).collect::<Vec<_>>(),
+        "conditions": explanation.service.shown_conditions().iter().map(condition).collect::<Vec<_>>(),
         "currentConditions": is_known.then(|| explanation.conditions.iter().map(condition).collect::<Vec<_>>()),
         "problems": problems.collect::<Vec<_>>(),
         "leftOut": page.missing.iter().map(left_out).collect::<Vec<_>>(),

@@ -24,7 +24,10 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
             let Explanation { service, verdict, .. } = page.explanation;
             steps.extend(verdict.unmet.iter().chain(&verdict.notes).map(|cause| words::with_names(cause, service)));
             steps.extend(verdict.advice.clone());
-            steps.extend(incomplete_source_ranges(service, service.was_served() && verdict.is_served_alone()));
+            steps.extend(incomplete_source_ranges(
+                service,
+                service.past.trusted.was_served && verdict.is_served_alone(),
+            ));
         } else {
             steps.extend(shown_address_problem(&page.explanation.service));
         }
@@ -111,13 +114,13 @@ fn controller_advice(page: &Page<'_>) -> Option<String> {
 
 /// What the controller has written, for a user who cannot read all objects that decide about addresses.
 fn shown_address_problem(service: &Service) -> Option<String> {
-    let Some(Condition { reason, message, .. }) = service.condition(ADDRESS_ASSIGNED) else {
+    let Some(Condition { reason, message, .. }) = service.shown_condition(ADDRESS_ASSIGNED) else {
         let step = "ironlb has written no condition on this Service; if this persists, ask an administrator to run this \
                     command, which then shows whether ironlb runs and serves it";
         return Some(step.to_owned());
     };
     if Reason::named(reason).severity() == Severity::Info {
-        return incomplete_source_ranges(service, service.was_served());
+        return incomplete_source_ranges(service, service.past.trusted.was_served);
     }
     Some(format!("{reason}: {message}"))
 }

@@ -97,7 +97,7 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
 
     let families = if service.families.is_empty() { "IPv4".to_owned() } else { list(&service.families) };
     lines.push(format!("families {families} ({})", family_policy(service.family_policy)));
-    let recorded: Vec<_> = service.record.allocated().collect();
+    let recorded: Vec<_> = service.past.record.allocated().collect();
     if !recorded.is_empty() {
         lines.push(format!("allocated: {} (annotation {})", list(&recorded), annotation::ALLOCATION));
     }

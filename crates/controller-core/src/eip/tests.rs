@@ -130,7 +130,7 @@ fn held_excluded_addresses_do_not_make_an_eip_full() {
     let held = |n: u8| {
         service(&format!("n/s{n}")).with(|s| {
             s.ingress = [IngressAddress::Ip(IpAddr::from([10, 0, 0, n]))].into();
-            s.record = ironlb_model::Record::of(s.addresses());
+            s.past.record = ironlb_model::Record::of(s.addresses());
         })
     };
     let some = snapshot(std::slice::from_ref(&pool), &[held(1), held(2)]);
@@ -406,7 +406,7 @@ fn partly_unreadable_eip_reports_that() {
 #[test]
 fn eip_shows_how_many_addresses_it_gives_out() {
     let pool = eip("a", "192.168.0.0/30").default_eip();
-    let held = service("n/s").holds(&["192.168.0.1"]).with(|s| s.record = record(&["192.168.0.1"]));
+    let held = service("n/s").holds(&["192.168.0.1"]).with(|s| s.past.record = record(&["192.168.0.1"]));
     let mut snapshot = snapshot(&[pool], &[held]);
     add_node(&mut snapshot, "n1", "192.168.0.2", &[("eth0", &["192.168.0.2/24"])]);
     add_node(&mut snapshot, "n2", "192.168.0.3", &[("eth0", &["192.168.0.3/24"])]);
@@ -438,7 +438,7 @@ fn only_addresses_that_ironlb_keeps_are_in_use() {
     {
         let held = service("n/s").holds(&["192.168.0.3"]).with(|s| {
             if given_by_ironlb {
-                s.record = record(&["192.168.0.3"]);
+                s.past.record = record(&["192.168.0.3"]);
             }
         });
         let mut snapshot = snapshot(&[eip("a", "192.168.0.0/29")], &[held]);

@@ -1,6 +1,8 @@
+mod route_restrictions;
+
 use std::sync::Arc;
 
-use ironlb_model::{ConditionWrite, EipName, FamilyPolicy, OptIn, Settings, Snapshot};
+use ironlb_model::{ConditionWrite, EipName, FamilyPolicy, OptIn, Past, Settings, Snapshot, Trusted};
 
 use super::*;
 use crate::testing::*;
@@ -12,7 +14,7 @@ fn projected(snapshot: &Snapshot) -> Option<ServiceProjection> {
         &plan.services[0].service,
         &plan.services[0].verdict,
         &Announcers::new(snapshot),
-        &RouteRestrictions::new(snapshot),
+        &PastWriter::new(snapshot),
     )
 }
 
@@ -56,12 +58,12 @@ fn address_is_marked_and_recorded_until_a_node_announces_it() {
         is_answered: bool,
         is_unannounced: bool,
     }
-    let recorded = |service: &mut Service| service.record = record(&[VIP]);
-    let copied = |service: &mut Service| service.record = Record { unannounced: ips(&[VIP]), ..record(&[VIP]) };
+    let recorded = |service: &mut Service| service.past.record = record(&[VIP]);
+    let copied = |service: &mut Service| service.past.record = Record { unannounced: ips(&[VIP]), ..record(&[VIP]) };
     let marked = || service("n/s").holds(&[VIP]).with(mark_unannounced);
     let stored = |status| {
         let announced = condition(ANNOUNCED, status, "AddressConflict", String::new());
-        service("n/s").holds(&[VIP]).with(copied).with(|s| s.conditions = vec![announced])
+        service("n/s").holds(&[VIP]).with(copied).with(|s| s.set_conditions(vec![announced]))
     };
     let row = |name, service, is_unannounced| Row { name, service, has_eip: true, is_answered: false, is_unannounced };
     let rows = [
@@ -71,7 +73,11 @@ fn address_is_marked_and_recorded_until_a_node_announces_it() {
         row("only the record lists it", service("n/s").holds(&[VIP]).with(copied), false),
         row("restored", service("n/s").with(recorded), true),
         row("cleared by another controller", with_reason(service("n/s"), "Assigned", 1).with(recorded), false),
-        row("cleared by the former load balancer", service("n/s").with(|s| s.record.inherited = ips(&[VIP])), false),
+        row(
+            "cleared by the former load balancer",
+            service("n/s").with(|s| s.past.record.inherited = ips(&[VIP])),
+            false,
+        ),
         Row { is_answered: true, ..row("restored while a node answers", service("n/s").with(recorded), false) },
         row("stored in the record alone", stored(ConditionStatus::False), true),
         row("an old record of an announced address", stored(ConditionStatus::True), false),
@@ -90,7 +96,7 @@ fn address_is_marked_and_recorded_until_a_node_announces_it() {
         let ServiceProjection { record, conditions, .. } = projected(&site).unwrap();
 
         assert_eq!(
-            Service { conditions, record: Record::default(), ..service }.marks(ip(VIP)).is_unannounced,
+            Past { trusted: Trusted::read(conditions, None), ..Past::default() }.marks(ip(VIP)).is_unannounced,
             is_unannounced,
             "{name}"
         );
@@ -101,7 +107,7 @@ fn address_is_marked_and_recorded_until_a_node_announces_it() {
 #[test]
 fn address_that_a_served_service_adds_to_its_record_is_probed() {
     let served = with_reason(service("n/s").holds(&["10.0.0.1"]), "Assigned", 1);
-    let edited = served.with(|s| s.record = record(&["10.0.0.1", "10.0.0.2"]));
+    let edited = served.with(|s| s.past.record = record(&["10.0.0.1", "10.0.0.2"]));
 
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[edited])).unwrap();
 
@@ -112,7 +118,7 @@ fn address_that_a_served_service_adds_to_its_record_is_probed() {
 fn restored_service_keeps_its_unannounced_address_in_the_record_while_it_waits_for_the_eip() {
     let saved = Record { unannounced: ips(&["10.0.0.1"]), ..record(&["10.0.0.1"]) };
 
-    let site = snapshot(&[], &[service("n/s").with(|service| service.record = saved.clone())]);
+    let site = snapshot(&[], &[service("n/s").with(|service| service.past.record = saved.clone())]);
 
     assert_eq!(projected(&site).unwrap().record, saved);
 }
@@ -179,12 +185,12 @@ fn missing_family_is_an_error_only_if_it_is_required() {
 
 #[test]
 fn lost_addresses_stay_recorded_until_the_service_gets_them_back() {
-    let lost = service("n/s").with(|s| s.record = record(&["10.0.0.1"]));
+    let lost = service("n/s").with(|s| s.past.record = record(&["10.0.0.1"]));
     let off = eip("a", "10.0.0.1").default_eip().with(|e| e.disabled = true);
     let shown = projected(&snapshot(&[off], std::slice::from_ref(&lost))).unwrap();
     assert_eq!(shown.ingress.len(), 0);
     assert_eq!(shown.record.allocated().collect::<Vec<_>>(), ips(&["10.0.0.1"]));
-    let dual = lost.dual(FamilyPolicy::PreferDualStack).with(|s| s.record = record(&["10.0.0.1", "fd00::1"]));
+    let dual = lost.dual(FamilyPolicy::PreferDualStack).with(|s| s.past.record = record(&["10.0.0.1", "fd00::1"]));
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1").default_eip()], &[dual])).unwrap();
     assert_eq!(shown.record.allocated().collect::<Vec<_>>(), ips(&["10.0.0.1", "fd00::1"]));
 }
@@ -192,7 +198,7 @@ fn lost_addresses_stay_recorded_until_the_service_gets_them_back() {
 #[test]
 fn label_follows_the_first_vip_and_stays_without_an_eip() {
     let held = service("n/s").holds(&["10.0.0.1"]).with(|s| {
-        s.record = record(&["10.0.0.1"]);
+        s.past.record = record(&["10.0.0.1"]);
         s.eip_label = Some("old".into());
     });
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1")], std::slice::from_ref(&held))).unwrap();
@@ -206,7 +212,7 @@ fn label_follows_the_first_vip_and_stays_without_an_eip() {
 fn leaving_service_keeps_nothing_of_ironlb() {
     let left = service("n/s").holds(&["10.0.0.1"]).with(|s| {
         s.opt_in = OptIn::Other;
-        s.record = record(&["10.0.0.1"]);
+        s.past.record = record(&["10.0.0.1"]);
         s.ingress.push(IngressAddress::Foreign("lb.example.org".to_owned()));
         s.eip_label = Some("a".into());
     });
@@ -227,7 +233,7 @@ fn patch_of(snapshot: &Snapshot) -> Option<(ServicePatch, Vec<String>)> {
     let plan = planned(snapshot);
     let (one, verdict) = (&plan.services[0].service, &plan.services[0].verdict);
     let announcers = Announcers::new(snapshot);
-    let wanted = project(one, verdict, &announcers, &RouteRestrictions::new(snapshot))?;
+    let wanted = project(one, verdict, &announcers, &PastWriter::new(snapshot))?;
     let (patch, events) = patch_service(one, verdict, &wanted, &announcers, true)?;
     let events = events.iter().map(|e| format!("{:?} {}: {}", e.kind, e.reason, e.message)).collect();
     Some((patch, events))
@@ -384,7 +390,7 @@ fn with_one_of_two_families() -> Service {
 #[test]
 fn only_address_of_a_dual_stack_service_stays_announced_without_its_record() {
     for wrong_record in [Record::default(), record(&["10.0.0.9"])] {
-        let edited = with_one_of_two_families().with(|s| s.record = wrong_record);
+        let edited = with_one_of_two_families().with(|s| s.past.record = wrong_record);
 
         let announced: Vec<_> = edited.trimmed().unwrap().vips(&Settings::default()).collect();
 

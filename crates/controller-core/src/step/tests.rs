@@ -489,7 +489,7 @@ fn each_address_has_its_own_record_of_the_named_eips() {
     let eips = [eip("a", "10.0.0.1,fd00::1"), eip("b", "10.0.1.1"), eip("six", "fd00::9")];
     let mut now = snapshot(&eips, &[service("n/s").dual(FamilyPolicy::RequireDualStack).eip("a")]);
     let record = |now: &Snapshot| {
-        let entries = now.services[&ServiceId::new("n", "s")].record.addresses.iter();
+        let entries = now.services[&ServiceId::new("n", "s")].past.record.addresses.iter();
         entries.map(|entry| entry.requested_eip.as_ref().unwrap().as_str()).collect::<Vec<_>>().join(";")
     };
     let name = |now: &mut Snapshot, eips: &str| {
@@ -531,7 +531,7 @@ fn services_that_share_by_the_rule_of_openelb_keep_the_address() {
         settled(&mut now, 1);
 
         for service in now.services.values() {
-            let condition = service.condition(ironlb_model::ADDRESS_ASSIGNED).unwrap();
+            let condition = service.shown_condition(ironlb_model::ADDRESS_ASSIGNED).unwrap();
             assert_eq!(condition.reason, "SharingNotAllowed", "{name}");
             assert_eq!(service.addresses().collect::<Vec<_>>(), ips(&["10.0.0.1"]), "{name}");
         }
@@ -617,7 +617,7 @@ mod any_cluster {
             prop_assert!(settle(&mut snapshot, &mut memory()).is_some());
             for service in snapshot.services.values() {
                 let is_ours = snapshot.settings.serves(service) && !service.deleting;
-                let condition = service.condition(ironlb_model::ADDRESS_ASSIGNED);
+                let condition = service.shown_condition(ironlb_model::ADDRESS_ASSIGNED);
                 prop_assert_eq!(condition.is_some(), is_ours, "{:?}", service);
                 if is_ours && service.ingress.is_empty() {
                     prop_assert!(condition.is_some_and(|c| !c.message.is_empty() && c.reason != "Assigned"));
@@ -632,14 +632,14 @@ fn restored_service_waits_for_the_eip_of_its_address_until_the_user_gives_it_up(
     use crate::testing::settle;
 
     let id = ServiceId::new("n", "s");
-    let restored = service("n/s").with(|s| s.record = record(&["10.0.1.5"]));
+    let restored = service("n/s").with(|s| s.past.record = record(&["10.0.1.5"]));
     let (mut now, mut memory) = (snapshot(&[eip("a", "10.0.0.1")], &[restored]), memory());
     let a_year = seconds(365 * 24 * 3600);
 
     settle(&mut now, &mut memory, seconds(0));
     settle(&mut now, &mut memory, a_year);
 
-    let message = &now.services[&id].condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().message;
+    let message = &now.services[&id].shown_condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().message;
     assert!(message.contains("`kubectl -n n annotate service s ironlb.io/allocation-`"), "{message}");
     assert_eq!(ironlb_diagnose::explain(&now, &id).unwrap().verdict.reason().name(), "WaitingForEip");
 

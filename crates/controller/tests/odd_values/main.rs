@@ -221,5 +221,5 @@ fn plan_rules(snapshot: &ironlb_announce::FullSnapshot, view: &LocalView, step: 
 
 fn address_of(cluster: &Snapshot, name: &str) -> Result<IpAddr> {
     let service = &cluster.services[&ServiceId::new("default", name)];
-    service.addresses().next().with_context(|| format!("{name} has no address: {:?}", service.conditions))
+    service.addresses().next().with_context(|| format!("{name} has no address: {:?}", service.shown_conditions()))
 }

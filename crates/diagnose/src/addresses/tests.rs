@@ -30,7 +30,7 @@ fn site() -> Snapshot {
     let written: Vec<Service> = (planned(&site).services.iter())
         .map(|ServiceVerdict { service, verdict }| {
             let (assigned, announced) = service_conditions(service, verdict, &Announcers::new(&site));
-            Service { conditions: [assigned].into_iter().chain(announced).collect(), ..Service::clone(service) }
+            Service::clone(service).with(|one| one.set_conditions([assigned].into_iter().chain(announced).collect()))
         })
         .collect();
     site.services = snapshot(&[], &written).services;

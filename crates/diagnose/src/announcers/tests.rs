@@ -9,8 +9,8 @@ mod services;
 mod unannounced;
 
 use self::fixtures::{
-    LanRow, Shown, advertise, announced, answer, check_on_two_lans, cut_power, holding, in_both, lan, node, report,
-    text, the_eip, withhold,
+    LanRow, Shown, advertise, announced, answer, check_on_two_lans, cut_power, holding, in_both, lan, may_be_announced,
+    node, report, text, the_eip, withhold,
 };
 use super::*;
 use crate::testing::*;

@@ -35,7 +35,7 @@ fn addresses_of_services(snapshot: &Snapshot) -> BTreeSet<IpAddr> {
         .services
         .values()
         .filter(|one| snapshot.settings.serves(one) && snapshot.also_served_by(one).is_none());
-    for service in ours.filter(|service| !service.shows_on_node()) {
+    for service in ours.filter(|service| !service.past.trusted.was_on_node) {
         for address in service.vips(&snapshot.settings).chain(service.requested.iter().copied()) {
             // A tenant can request any address, so only those that an Eip gives out count.
             if let Some(eip) = pools.spanning(address).map(|index| pools.eip(index))

@@ -16,7 +16,7 @@ use crate::text::named;
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     // This includes the Services of other load balancers, because a migration changes which clients can reach them.
     for service in snapshot.services.values().filter(|service| service.is_load_balancer) {
-        let is_served = service.was_served() && snapshot.also_served_by(service).is_none();
+        let is_served = service.past.trusted.was_served && snapshot.also_served_by(service).is_none();
         if let Some(message) = incomplete_source_ranges(service, is_served) {
             found.add(Reason::SourceRangesIncomplete, ObjectRef::Service(service.id.clone()), message);
         }

@@ -114,7 +114,10 @@ fn request_is_checked_in_one_eip() {
         ),
         (service("n/s").requested(&["10.0.0.1"]), ["z WithoutRequest", "first AddressTaken", "later WithoutRequest"]),
         // The address from before the status was lost is requested from the Eip that has it.
-        (service("n/s").with(|s| s.record = record(&["10.0.0.6"])), ["z NotAsked", "first NotAsked", "later Gives"]),
+        (
+            service("n/s").with(|s| s.past.record = record(&["10.0.0.6"])),
+            ["z NotAsked", "first NotAsked", "later Gives"],
+        ),
     ] {
         let holder = service("n/holder").holds(&["10.0.0.1"]);
         let lines = results(&snapshot(&pools, &[holder, requester.clone()]), "n/s");
@@ -133,7 +136,7 @@ fn request_is_checked_in_one_eip() {
 #[test]
 fn lost_address_of_another_holder_is_reported() {
     let holder = service("n/holder").holds(&["10.0.0.1"]);
-    let lost = service("n/s").with(|s| s.record = record(&["10.0.0.1"]));
+    let lost = service("n/s").with(|s| s.past.record = record(&["10.0.0.1"]));
     let explained = explained(&snapshot(&[eip("a", "10.0.0.1-10.0.0.4").default_eip()], &[holder, lost]), "n/s");
     let search = &explained.families[0];
     let gone = LostAddress { address: ip("10.0.0.1"), because: None, held_by: vec![ServiceId::new("n", "holder")] };

@@ -155,9 +155,9 @@ type Row = (&'static str, ConflictDetection, Vec<Service>, &'static [&'static st
 fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
     use ConflictDetection::{Disabled, Enforce, Warn};
     let wants = || service("n/b").requested(&["10.0.0.1"]);
-    let lost = || service("n/b").with(|s| s.record = record(&["10.0.0.1"]));
+    let lost = || service("n/b").with(|s| s.past.record = record(&["10.0.0.1"]));
     let holder = || service("n/a").holds(&["10.0.0.1"]).ports(&[443]);
-    let moving = || wants().with(|s| s.record = record(&["10.0.0.2"]));
+    let moving = || wants().with(|s| s.past.record = record(&["10.0.0.2"]));
     let rows: [Row; 11] = [
         ("any address", Enforce, vec![service("n/b")], &["10.0.0.2"], &[]),
         ("any address, warned", Warn, vec![service("n/b")], &["10.0.0.1"], &[]),
@@ -200,7 +200,7 @@ fn request_for_a_claimed_address_waits_while_a_node_answers_for_its_last_holder(
 fn only_an_address_that_was_never_announced_is_replaced() {
     use ConflictDetection::{Enforce, Warn};
     let new = || service("n/b").holds(&["10.0.0.1"]).with(mark_unannounced);
-    let forged = service("n/b").holds(&["10.0.0.1"]).with(|s| s.record.unannounced = ips(&["10.0.0.1"]));
+    let forged = service("n/b").holds(&["10.0.0.1"]).with(|s| s.past.record.unannounced = ips(&["10.0.0.1"]));
     let listed = || new().with(|s| s.external_ips = ips(&["10.0.0.1"]));
 
     for (what, detection, service, held) in [

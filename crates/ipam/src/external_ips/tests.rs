@@ -24,7 +24,7 @@ fn entry_blocks_only_an_address_that_its_namespace_could_get() {
     let pool = || eip("a", "10.0.0.1-10.0.0.4").default_eip();
     let enforced = || pool().for_namespace("n").with(|e| e.enforce_selectors = Some(true));
     let s = || service("n/s");
-    let lost = s().with(|s| s.record = record(&["10.0.0.2"]));
+    let lost = s().with(|s| s.past.record = record(&["10.0.0.2"]));
 
     let mut wrong = Vec::new();
     for (what, pool, lister, service, want) in [
@@ -144,7 +144,7 @@ fn free_entry_is_a_request_only_for_the_first_address() {
         (
             "a remembered address",
             pool(),
-            s().with(|s| s.record = record(&["10.0.0.2"])),
+            s().with(|s| s.past.record = record(&["10.0.0.2"])),
             idle(),
             "10.0.0.2",
             unannounced,
@@ -184,7 +184,7 @@ fn entry_is_no_request_if_the_other_family_has_an_address() {
     let s = || lists("n/s", &["fd00::3"]).dual(FamilyPolicy::RequireDualStack);
     for (what, service) in [
         ("held", s().holds(&["10.0.0.2"])),
-        ("remembered", s().with(|s| s.record = record(&["10.0.0.2"]))),
+        ("remembered", s().with(|s| s.past.record = record(&["10.0.0.2"]))),
         ("requested", s().requested(&["10.0.0.2"])),
     ] {
         let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.4, fd00::1-fd00::4")], &[service]));
@@ -214,7 +214,7 @@ fn entry_is_no_consent_to_share() {
 
 #[test]
 fn entry_takes_no_address_from_a_service_with_a_write_in_flight() {
-    let owner = service("n/owner").with(|s| s.record = record(&["10.0.0.3"]));
+    let owner = service("n/owner").with(|s| s.past.record = record(&["10.0.0.3"]));
     let overlay = Overlay { written: [(owner.id.clone(), Vec::new())].into(), ..Overlay::default() };
     let pool = eip("a", "10.0.0.1-10.0.0.4").used(&[("10.0.0.3", "n/owner")]);
 

@@ -182,7 +182,7 @@ fn address_of_a_service_on_an_interface_is_not_in_use() {
 fn held_address_in_use_is_kept_and_reported() {
     let pool = eip("a", "192.168.0.0/29").default_eip();
     for (given, by) in [
-        ("ironlb", (|s| s.record = record(&["192.168.0.3"])) as fn(&mut Service)),
+        ("ironlb", (|s| s.past.record = record(&["192.168.0.3"])) as fn(&mut Service)),
         ("OpenELB", |s| s.has_openelb_finalizer = true),
     ] {
         let held = service("n/s").holds(&["192.168.0.3"]).with(by);
@@ -208,7 +208,7 @@ fn status_from_another_load_balancer_is_not_adopted() {
 
         // When the Service is no longer ours, the addresses of the other load balancer stay.
         let leaving = with_reason(service("n/s").holds(written), "OtherLoadBalancer", 1).with(|s| {
-            s.conditions[0].status = ConditionStatus::False;
+            s.edit_conditions(|all| all[0].status = ConditionStatus::False);
             s.opt_in = OptIn::Other;
         });
         let plan = planned(&two_nodes(&[pool], &[leaving]));

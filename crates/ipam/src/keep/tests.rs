@@ -41,7 +41,7 @@ fn held_address_stays_after_any_change_of_its_eip() {
     let better = eip("better", "10.1.0.0/24").default_eip().with(|e| e.priority = -1);
 
     for named in [None, Some("a")] {
-        let mut held = service("n/s").holds(&["10.0.0.5"]).with(|s| s.record = record(&["10.0.0.5"]));
+        let mut held = service("n/s").holds(&["10.0.0.5"]).with(|s| s.past.record = record(&["10.0.0.5"]));
         held.wanted_eip = named.map(Into::into);
         for (what, change) in &changes {
             let pool = eip("a", "10.0.0.1-10.0.0.9").used(&[("10.0.0.5", "n/s")]).with(change);
@@ -81,7 +81,7 @@ fn only_a_change_by_the_user_moves_an_address() {
     let eips = [eip("a", "10.0.0.1-10.0.0.9").default_eip(), eip("b", "10.0.1.1-10.0.1.9")];
     let held = || {
         service("n/s").holds(&["10.0.0.5"]).with(|s| {
-            s.record = record(&["10.0.0.5"]);
+            s.past.record = record(&["10.0.0.5"]);
         })
     };
 
@@ -113,7 +113,7 @@ fn address_stays_if_its_range_moves_to_another_eip() {
         service("n/s").holds(&["10.0.0.5"]).eip(named).with(|s| {
             let ip = ip("10.0.0.5");
             let entry = |eips: &str| Allocated { ip, requested_eip: (!eips.is_empty()).then(|| eips.into()) };
-            s.record.addresses.extend(record.map(entry));
+            s.past.record.addresses.extend(record.map(entry));
             s.eip_label = Some("b".into());
         })
     };
@@ -124,7 +124,7 @@ fn address_stays_if_its_range_moves_to_another_eip() {
         ("the record is lost", held(None, "a"), "10.0.0.5", "HeldInOtherEip"),
         (
             "the record is a copy for other addresses",
-            held(Some("b"), "a").with(|s| s.record.addresses[0].ip = ip("10.0.0.6")),
+            held(Some("b"), "a").with(|s| s.past.record.addresses[0].ip = ip("10.0.0.6")),
             "10.0.0.5",
             "HeldInOtherEip",
         ),
@@ -155,7 +155,7 @@ fn refused_request_keeps_the_old_address() {
     ];
     let held = || {
         service("n/s").holds(&["10.0.0.5"]).with(|s| {
-            s.record = record(&["10.0.0.5"]);
+            s.past.record = record(&["10.0.0.5"]);
         })
     };
     let other = service("n/other").holds(&["10.0.0.6"]);
@@ -184,7 +184,7 @@ fn refused_request_keeps_the_old_address() {
 #[test]
 fn lost_status_is_restored() {
     let pool = || eip("a", "10.0.0.1-10.0.0.9").default_eip();
-    let remembers = |id: &str, address: &str| service(id).with(|s| s.record = record(&[address]));
+    let remembers = |id: &str, address: &str| service(id).with(|s| s.past.record = record(&[address]));
     let plan = planned(&snapshot(&[pool()], &[service("n/auto"), remembers("n/back", "10.0.0.1").created(9)]));
     assert_eq!(vips(&plan, "n/back"), ips(&["10.0.0.1"]));
     assert_eq!(vips(&plan, "n/auto"), ips(&["10.0.0.2"]));
@@ -225,7 +225,7 @@ fn restored_service_waits_while_the_eip_of_its_address_is_unavailable() {
     ];
     for (cause, change) in changes {
         let eips = [eip("old", "10.0.0.1").with(change), eip("new", "10.0.1.1")];
-        let restored = service("n/s").with(|s| s.record = record(&["10.0.0.1"]));
+        let restored = service("n/s").with(|s| s.past.record = record(&["10.0.0.1"]));
 
         let plan = planned(&snapshot(&eips, &[restored]));
 
@@ -237,7 +237,7 @@ fn restored_service_waits_while_the_eip_of_its_address_is_unavailable() {
 #[test]
 fn restored_service_does_not_wait_for_an_address_that_it_has_no_claim_to() {
     let disabled = || eip("old", "10.0.0.1").with(|e| e.disabled = true);
-    let restored = || service("n/s").with(|s| s.record = record(&["10.0.0.1"]));
+    let restored = || service("n/s").with(|s| s.past.record = record(&["10.0.0.1"]));
     for (what, old, services) in [
         ("taken", disabled(), vec![restored(), service("n/holder").holds(&["10.0.0.1"])]),
         ("another Eip is named", disabled(), vec![restored().eip("old,new")]),
@@ -269,7 +269,7 @@ fn record_of_openelb_counts_only_until_ironlb_writes_the_eip() {
 
 #[test]
 fn request_of_the_wrong_family_does_not_prevent_a_restore() {
-    let restored = service("n/s").requested(&["fd00::1"]).with(|s| s.record = record(&["10.0.0.3"]));
+    let restored = service("n/s").requested(&["fd00::1"]).with(|s| s.past.record = record(&["10.0.0.3"]));
 
     let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[restored]));
 
@@ -282,7 +282,7 @@ fn leaving_service_releases_only_addresses_from_ironlb() {
     let pool = eip("a", "10.0.0.1-10.0.0.9");
     let was_ours = |addresses: &[&str], remembered: &[&str]| {
         with_reason(service("n/s").holds(addresses), "Assigned", 1).with(|s| {
-            s.record = record(remembered);
+            s.past.record = record(remembered);
             s.opt_in = OptIn::Other;
         })
     };
@@ -298,7 +298,8 @@ fn leaving_service_releases_only_addresses_from_ironlb() {
         ("another wrote its own meanwhile", was_ours(&["10.0.0.2"], &["10.0.0.1"]), VerdictKind::Release, vec![]),
         (
             "it waited, and then another gave it an address that is in an Eip as well",
-            was_ours(&["10.0.0.2"], &[]).with(|s| s.conditions[0].status = ironlb_model::ConditionStatus::False),
+            was_ours(&["10.0.0.2"], &[])
+                .with(|s| s.edit_conditions(|all| all[0].status = ironlb_model::ConditionStatus::False)),
             VerdictKind::Release,
             vec![],
         ),
@@ -404,7 +405,7 @@ fn nothing_is_allocated_while_openelb_runs() {
 fn only_services_with_a_class_get_an_address_beside_another_load_balancer() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let with_class = |s: Service| s.with(|s| s.load_balancer_class = Some("ironlb.io/ironlb".to_owned()));
-    let given = |s: Service| s.holds(&["10.0.0.5"]).with(|s| s.record = record(&["10.0.0.5"]));
+    let given = |s: Service| s.holds(&["10.0.0.5"]).with(|s| s.past.record = record(&["10.0.0.5"]));
     let blocked = &["OtherLoadBalancer"][..];
 
     for (what, service, classless, other_class) in [
@@ -421,7 +422,7 @@ fn only_services_with_a_class_get_an_address_beside_another_load_balancer() {
         ("a new request", given(service("n/s").requested(&["10.0.0.7"])), (&["10.0.0.5"], blocked), &["10.0.0.7"]),
         (
             "its status was lost",
-            service("n/s").with(|s| s.record = record(&["10.0.0.5"])),
+            service("n/s").with(|s| s.past.record = record(&["10.0.0.5"])),
             (&["10.0.0.5"], blocked),
             &["10.0.0.5"],
         ),
@@ -460,8 +461,8 @@ fn address_of_another_load_balancer_comes_back_after_its_removal() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let metallb = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };
     let (pools, old) = ([pool], ips(&["10.0.0.5"]));
-    let served = service("n/s").holds(&["10.0.0.5"]).with(|s| s.record.inherited = ips(&["10.0.0.7"]));
-    let cleared = service("n/s").with(|s| s.record.inherited.clone_from(&old));
+    let served = service("n/s").holds(&["10.0.0.5"]).with(|s| s.past.record.inherited = ips(&["10.0.0.7"]));
+    let cleared = service("n/s").with(|s| s.past.record.inherited.clone_from(&old));
 
     for (service, eips, others, reason) in [
         (&served, vec![], vec![metallb.clone()], "HeldByOther"),

@@ -131,7 +131,7 @@ fn a_write_in_flight_leaves_the_service_its_address_of_each_other_family() {
     let pools = [eip("a", "10.0.0.1-10.0.0.2").default_eip(), eip("b", "fd00::1-fd00::2").default_eip()];
     let of = |id: &str, families: &[IpFamily]| service(id).with(|s| s.families = families.into());
     let mine = ["10.0.0.1", "fd00::1"];
-    let lost = of("n/s", &IpFamily::ALL).with(|s| s.record = record(&mine));
+    let lost = of("n/s", &IpFamily::ALL).with(|s| s.past.record = record(&mine));
     for waiting in [lost, of("n/s", &IpFamily::ALL).requested(&mine)] {
         for (family, written, want) in
             [(IpFamily::V4, &[][..], "10.0.0.2"), (IpFamily::V6, &[], "fd00::2"), (IpFamily::V6, &mine[..1], "fd00::2")]
@@ -147,7 +147,7 @@ fn a_write_in_flight_leaves_the_service_its_address_of_each_other_family() {
 fn address_of_a_lost_status_comes_back_even_if_a_request_is_refused() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let holder = service("n/holder").holds(&["10.0.0.3"]);
-    let lost = |requested: &str| service("n/s").requested(&[requested]).with(|s| s.record = record(&["10.0.0.7"]));
+    let lost = |requested: &str| service("n/s").requested(&[requested]).with(|s| s.past.record = record(&["10.0.0.7"]));
     for (requested, want, why) in [
         ("10.0.0.3", "10.0.0.7", vec!["RequestTaken"]),
         ("10.9.9.9", "10.0.0.7", vec!["RequestOutsideEveryEip"]),
@@ -171,7 +171,7 @@ fn write_in_flight_blocks_only_an_address_that_its_service_may_get() {
         ("the quota allows one", pool().quota(1), "10.0.0.2"),
     ] {
         let claims: [fn(ironlb_model::Service, &str) -> ironlb_model::Service; 2] =
-            [|s, address| s.requested(&[address]), |s, address| s.with(|s| s.record = record(&[address]))];
+            [|s, address| s.requested(&[address]), |s, address| s.with(|s| s.past.record = record(&[address]))];
         for claim in claims {
             let all = [claim(service("t/a"), "10.0.0.1"), claim(service("t/b"), "10.0.0.2"), service("n/shop")];
             let written = all[..2].iter().map(|tenant| (tenant.id.clone(), Vec::new())).collect();

@@ -297,8 +297,8 @@ fn address_in_several_eips_belongs_to_the_first() {
 #[test]
 fn restored_service_waits_for_its_address_unless_the_user_names_another_eip() {
     let eips = [eip("a", "10.0.0.1"), eip("b", "10.0.2.1")];
-    let mut restored = service("n/s").with(|s| s.record = record(&["10.0.1.5"]));
-    restored.record.addresses[0].requested_eip = Some("a".into());
+    let mut restored = service("n/s").with(|s| s.past.record = record(&["10.0.1.5"]));
+    restored.past.record.addresses[0].requested_eip = Some("a".into());
 
     assert_eq!(given(&eips, restored.clone().eip("a")), "WaitingForEip");
     assert_eq!(given(&eips, restored.eip("b")), "10.0.2.1");

@@ -103,7 +103,7 @@ fn quota_refuses_new_addresses_and_takes_none_away() {
         Row {
             what: "what was held before a status was lost",
             limit: 1,
-            services: vec![holds("n/a", "10.0.0.1"), service("n/s").with(|s| s.record = record(&["10.0.0.5"]))],
+            services: vec![holds("n/a", "10.0.0.1"), service("n/s").with(|s| s.past.record = record(&["10.0.0.5"]))],
             held: vec![],
             causes: vec!["QuotaExceeded"],
         },

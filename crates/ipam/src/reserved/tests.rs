@@ -107,7 +107,7 @@ fn refused_request_names_the_reservation() {
     let owner = service("n/web").holds(&["10.0.0.1"]);
     let guest = service("n/a").ports(&[81]).requested(&["10.0.0.1"]);
     assert_eq!(reasons(&planned(&snapshot(std::slice::from_ref(&pool), &[owner, guest])), "n/a"), ["Reserved"]);
-    let restored = service("n/a").with(|s| s.record = record(&["10.0.0.1"]));
+    let restored = service("n/a").with(|s| s.past.record = record(&["10.0.0.1"]));
     assert_eq!(vips(&planned(&snapshot(&[pool], &[restored])), "n/a"), ips(&["10.0.0.2"]));
 }
 

@@ -163,10 +163,11 @@ fn later_holder_keeps_the_address_if_the_first_one_is_being_deleted() {
 fn service_with_a_foreign_status_loses_the_address_to_its_holder() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let given = |id: &str| with_reason(service(id).created(5).holds(&["10.0.0.1"]), "Assigned", 5);
-    let given = |id: &str| given(id).with(|s| s.record = record(&["10.0.0.1"]));
+    let given = |id: &str| given(id).with(|s| s.past.record = record(&["10.0.0.1"]));
     let written = || service("n/w").created(1).holds(&["10.0.0.1"]);
-    let waiting = with_reason(written(), "NoFreeAddress", 1).with(|s| s.conditions[0].status = ConditionStatus::False);
-    let moved = with_reason(written(), "Assigned", 1).with(|s| s.record = record(&["10.0.0.7"]));
+    let waiting = with_reason(written(), "NoFreeAddress", 1)
+        .with(|s| s.edit_conditions(|all| all[0].status = ConditionStatus::False));
+    let moved = with_reason(written(), "Assigned", 1).with(|s| s.past.record = record(&["10.0.0.7"]));
 
     for (what, newcomer) in [("new", written()), ("it waited", waiting), ("it held another", moved)] {
         let plan = planned(&snapshot(std::slice::from_ref(&pool), &[given("n/g"), newcomer]));
@@ -319,7 +320,7 @@ fn tenant_with_the_same_key_on_many_addresses_hides_no_address_of_another_namesp
 #[test]
 fn sharer_keeps_its_address_while_only_the_other_sharer_is_adopted() {
     let local = |id| service(id).key("k").holds(&["10.0.0.1"]).with(|s| s.traffic_policy = TrafficPolicy::Local);
-    let adopted = local("n/one").with(|s| s.record = record(&["10.0.0.1"]));
+    let adopted = local("n/one").with(|s| s.past.record = record(&["10.0.0.1"]));
 
     let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[adopted, local("m/two").ports(&[443])]));
 
@@ -328,8 +329,8 @@ fn sharer_keeps_its_address_while_only_the_other_sharer_is_adopted() {
 
 #[test]
 fn forged_record_of_a_tenant_takes_no_inherited_address() {
-    let forged = service("m/tenant").holds(&["10.0.0.1"]).with(|s| s.record = record(&["10.0.0.1"]));
-    let owner = service("n/owner").holds(&["10.0.0.1"]).with(|s| s.record.inherited = ips(&["10.0.0.1"]));
+    let forged = service("m/tenant").holds(&["10.0.0.1"]).with(|s| s.past.record = record(&["10.0.0.1"]));
+    let owner = service("n/owner").holds(&["10.0.0.1"]).with(|s| s.past.record.inherited = ips(&["10.0.0.1"]));
     let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[forged, owner]));
     assert_eq!(vips(&plan, "n/owner"), ips(&["10.0.0.1"]));
     assert_eq!(reasons(&plan, "n/owner"), ["SharedClash"]);
@@ -344,11 +345,11 @@ fn request_that_waited_takes_no_address_that_another_load_balancer_has_cleared()
         waiter_gets: usize,
     }
 
-    let inherited = service("n/owner").created(5).with(|s| s.record.inherited = ips(&["10.0.0.5"]));
-    let restored = service("n/owner").created(5).with(|s| s.record = record(&["10.0.0.5"]));
+    let inherited = service("n/owner").created(5).with(|s| s.past.record.inherited = ips(&["10.0.0.5"]));
+    let restored = service("n/owner").created(5).with(|s| s.past.record = record(&["10.0.0.5"]));
     let assigned = with_reason(restored.clone(), "Assigned", 1);
-    let contended =
-        with_reason(restored.clone(), "WritesReverted", 1).with(|s| s.conditions[0].status = ConditionStatus::False);
+    let contended = with_reason(restored.clone(), "WritesReverted", 1)
+        .with(|s| s.edit_conditions(|all| all[0].status = ConditionStatus::False));
 
     // An annotation alone may be from a copied manifest.
     for Row { owner, is_paused, owner_gets, waiter_gets } in [
@@ -373,7 +374,7 @@ fn request_that_waited_takes_no_address_that_another_load_balancer_has_cleared()
 
 #[test]
 fn request_that_waited_takes_no_port_of_a_shared_address_that_was_cleared() {
-    let cleared = |id, port| service(id).key("k").ports(&[port]).with(|s| s.record.inherited = ips(&["10.0.0.5"]));
+    let cleared = |id, port| service(id).key("k").ports(&[port]).with(|s| s.past.record.inherited = ips(&["10.0.0.5"]));
     let waits = service("n/waits").created(5).key("k").ports(&[443]).requested(&["10.0.0.5"]);
     let alone = cleared("n/without-key", 22).with(|s| s.details = None);
     let services = [cleared("n/a", 80), cleared("n/b", 443), waits, alone];

@@ -70,10 +70,11 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     let ClusterView { snapshot, missing } = view;
     snapshot.bgp_confs = objects_or_missing(confs, Part::BgpConfs, missing, &mut snapshot.issues);
     snapshot.bgp_peers = objects_or_missing(peers, Part::BgpPeers, missing, &mut snapshot.issues);
-    let lacks_status = snapshot.services.values().any(|one| snapshot.settings.serves(one) && !one.is_assigned())
-        || snapshot.eips.values().any(|eip| eip.status.conditions.is_empty())
-        || snapshot.bgp_confs.values().any(|conf| conf.local_config.is_some() && conf.conditions.is_empty())
-        || snapshot.bgp_peers.values().any(|peer| peer.peering.is_some() && peer.conditions.is_empty());
+    let lacks_status =
+        snapshot.services.values().any(|one| snapshot.settings.serves(one) && !one.past.trusted.was_assigned)
+            || snapshot.eips.values().any(|eip| eip.status.conditions.is_empty())
+            || snapshot.bgp_confs.values().any(|conf| conf.local_config.is_some() && conf.conditions.is_empty())
+            || snapshot.bgp_peers.values().any(|peer| peer.peering.is_some() && peer.conditions.is_empty());
     let refusals = if lacks_status { refusals(client).await } else { BTreeMap::new() };
 
     let issues = &mut snapshot.issues;

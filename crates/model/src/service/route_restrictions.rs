@@ -12,8 +12,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::well_known::condition::{ANNOUNCED, ROUTE_RESTRICTIONS};
-use crate::{Advertisement, ConditionStatus, Eip, InterfaceChoice, InterfaceName, RouteSettings, Service};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+use crate::{Advertisement, Eip, InterfaceChoice, InterfaceName, RouteSettings};
 
 /// The most bytes of one list. Chosen: about 60 peers fit, each speaker keeps the message of each Service, and the
 /// communities fit into one UPDATE.
@@ -36,16 +38,14 @@ const WITHOUT_EIP: &str = "withoutEip=true";
 const RESTORED: &str = "restored=true";
 
 /// What the controller has recorded about one address of a Service.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Marks {
     /// True if no node may announce the address. A shared address is hidden if all its Services have the mark.
     pub is_hidden: bool,
     /// True if no node has announced the address since ironlb allocated it.
     ///
-    /// Such an address has no clients yet, so it may yield to another host. Three crates have a part in this:
-    /// - `ipam` marks each new address (`Verdict::record`), and replaces one in conflict (`is_used_by_other_host`).
-    /// - `announce` treats the address as new, so that speakers probe it first (`Vip::is_new`).
-    /// - `diagnose` ends the mark when a node announces the address (`without_announced`).
+    /// Such an address has no clients yet. So speakers probe it first, and the controller may replace it if another host
+    /// answers.
     pub is_unannounced: bool,
     /// True if ironlb serves other addresses of the Service, but not this one. The record shows that too, until
     /// `kubectl replace` removes it.
@@ -139,71 +139,78 @@ impl Eip {
     }
 }
 
-impl Service {
-    /// True if the condition allows no route for this address.
-    #[must_use]
-    pub fn has_no_recorded_peer(&self, address: IpAddr) -> bool {
-        self.recorded_restrictions(address).split(' ').next() == Some(NO_PEERS)
+/// The part of the message about one address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) address: IpAddr,
+    pub(super) marks: Marks,
+    /// The fields after the marks.
+    pub(super) text: SmolStr,
+    /// `text` as values. They need much memory, so they exist only while they replace an Eip.
+    pub(super) restrictions: Option<Box<Restrictions>>,
+}
+
+impl Entry {
+    pub(super) fn read_all(message: &str, lacks_eip: bool) -> Box<[Self]> {
+        let entries = message.split("; ").filter_map(|entry| {
+            let (address, fields) = entry.split_once(' ')?;
+            let (marks, text) = Marks::split(fields);
+            let restrictions = lacks_eip.then(|| Box::new(Restrictions::read(text)));
+            Some(Self { address: address.parse().ok()?, marks, text: text.into(), restrictions })
+        });
+        entries.collect()
     }
 
-    /// [`Eip::interface`] and [`Eip::interfaces`] of this address, if the condition shows an Eip that used only Layer 2.
-    #[must_use]
-    pub fn recorded_interfaces(&self, address: IpAddr) -> Option<(InterfaceChoice, Vec<InterfaceName>)> {
-        let text = self.recorded_restrictions(address).split(' ').find_map(|field| field.strip_prefix(INTERFACE))?;
-        Some(match text.strip_prefix(CAN_REACH) {
-            Some(target) => (InterfaceChoice::CanReach(target.parse().ok()?), Vec::new()),
-            None => (InterfaceChoice::BySubnet, text.split_terminator(',').map(Into::into).collect()),
-        })
+    /// The part that speakers read. `None` if they need nothing.
+    pub(super) fn trimmed(&self) -> Option<Self> {
+        let is_needed = self.marks != Marks::default() || self.restrictions.is_some();
+        is_needed.then(|| Self { text: SmolStr::default(), ..self.clone() })
     }
+}
 
-    /// The marks of this address.
-    #[must_use]
-    pub fn marks(&self, address: IpAddr) -> Marks {
-        let (marks, _) = Marks::split(self.recorded_fields(address));
-        if self.is_marked_only_in_record(address) {
-            // The record may also come from an old manifest, so it must not cause the replacement of an address.
-            return Marks { is_unannounced: true, is_restored: true, ..marks };
-        }
-        marks
-    }
+/// The settings of a deleted Eip that still apply to one of its addresses.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restrictions {
+    /// The host route.
+    route: Advertisement,
+    /// [`Eip::interface`] and [`Eip::interfaces`], if the Eip used only Layer 2.
+    pub layer2: Option<(InterfaceChoice, Vec<InterfaceName>)>,
+}
 
-    /// True if the record lists the address as unannounced, `Announced` agrees, and the condition lacks that mark.
-    /// Stored Services can have this form.
-    pub(crate) fn is_marked_only_in_record(&self, address: IpAddr) -> bool {
-        self.record.unannounced.contains(&address)
-            && self.condition(ANNOUNCED).is_some_and(|shown| shown.status == ConditionStatus::False)
-            && !Marks::split(self.recorded_fields(address)).0.is_unannounced
-    }
-
-    /// The restrictions of this address in the condition, in the form of [`RouteSettings::restrictions`].
-    #[must_use]
-    pub fn recorded_restrictions(&self, address: IpAddr) -> &str {
-        Marks::split(self.recorded_fields(address)).1
-    }
-
-    fn recorded_fields(&self, address: IpAddr) -> &str {
-        let message = self.condition(ROUTE_RESTRICTIONS).map_or("", |condition| &condition.message);
-        let mut entries = message.split("; ").filter_map(|entry| entry.split_once(' '));
-        entries.find(|(own, _)| own.parse() == Ok(address)).map_or("", |(_, fields)| fields)
-    }
-
-    /// The host route that the condition allows for this address.
-    #[must_use]
-    pub fn recorded_routes(&self, address: IpAddr) -> RouteSettings {
-        let mut route = Advertisement::default();
-        for (name, list) in self.recorded_restrictions(address).split(' ').filter_map(|field| field.split_once('=')) {
+impl Restrictions {
+    fn read(text: &str) -> Self {
+        let mut read = Self::default();
+        for (name, list) in text.split(' ').filter_map(|field| field.split_once('=')) {
             let items = list[..list.floor_char_boundary(MAX_LIST)].split_terminator(',');
             match name {
-                "peers" => route.peers = Some(items.map(str::to_owned).collect()),
+                "peers" => read.route.peers = Some(items.map(str::to_owned).collect()),
                 "communities" => {
-                    route.communities = items.filter_map(numbers).map(|[high, low]| high << 16 | low).collect()
+                    read.route.communities = items.filter_map(numbers).map(|[high, low]| high << 16 | low).collect()
                 }
-                "largeCommunities" => route.large_communities = items.filter_map(numbers).collect(),
+                "largeCommunities" => read.route.large_communities = items.filter_map(numbers).collect(),
+                "interface" => {
+                    read.layer2 = match list.strip_prefix(CAN_REACH) {
+                        Some(target) => target.parse().ok().map(|ip| (InterfaceChoice::CanReach(ip), Vec::new())),
+                        None => Some((InterfaceChoice::BySubnet, list.split_terminator(',').map(Into::into).collect())),
+                    }
+                }
                 // A later version may add fields.
                 _ => (),
             }
         }
-        RouteSettings { advertisements: vec![route], ..RouteSettings::default() }
+        read
+    }
+
+    /// True if no router may get a route to the address.
+    #[must_use]
+    pub fn allows_no_peer(&self) -> bool {
+        self.route.peers.as_ref().is_some_and(BTreeSet::is_empty)
+    }
+
+    /// The routes that the address may have.
+    #[must_use]
+    pub fn routes(self) -> RouteSettings {
+        RouteSettings { advertisements: vec![self.route], ..RouteSettings::default() }
     }
 }
 

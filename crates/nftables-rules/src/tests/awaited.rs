@@ -32,7 +32,9 @@ fn only_a_selected_service_with_an_address_of_an_eip_is_awaited() {
     let rows: [(&str, Change); 5] = [
         ("outside all Eips", |node| add_foreign(node, ip("203.0.113.1"))),
         ("the vip of another Service", |node| add_foreign(node, vip(0))),
-        ("a tenant's record", |node| edit_service(&mut node.site, "s0", |one| one.record.inherited = vec![vip(0)])),
+        ("a tenant's record", |node| {
+            edit_service(&mut node.site, "s0", |one| one.past.record.inherited = vec![vip(0)])
+        }),
         ("a pilot", |node| {
             add_foreign(node, vip(1));
             node.site.settings.service_selection = ironlb_model::ServiceSelection::Annotated;

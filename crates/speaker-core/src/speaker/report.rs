@@ -29,7 +29,7 @@ fn vips_to_list(mut owned: Vec<(&IpAddr, &InterfaceName)>, snapshot: &Snapshot) 
     if owned.len() > MAX_OWNED {
         let mut new = BTreeSet::new();
         for service in snapshot.services.values() {
-            new.extend(service.addresses().filter(|address| service.marks(*address).is_unannounced));
+            new.extend(service.addresses().filter(|address| service.past.marks(*address).is_unannounced));
         }
         owned.sort_by_key(|(vip, _)| !new.contains(*vip));
         owned.truncate(MAX_OWNED);

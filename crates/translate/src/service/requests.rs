@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::well_known::condition::REQUEST_IGNORED;
 use ironlb_model::{IpFamily, Record, Request, RequestDetails, RequestSource, Service, ShortVec};
 use k8s_openapi::api::core::v1::ServiceSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -109,7 +108,7 @@ fn pick_winner<'o>(all: &[Written<'o>], request: Request, details: &mut RequestD
 }
 
 fn read_eip(meta: &ObjectMeta, service: &mut Service, details: &mut RequestDetails, problems: &mut Problems) {
-    let all = rank_annotations(meta, Request::Eip, &service.record, details);
+    let all = rank_annotations(meta, Request::Eip, &service.past.record, details);
     let Some((source, text)) = pick_winner(&all, Request::Eip, details) else { return };
 
     if text.len() > MAX_REQUEST {
@@ -128,7 +127,7 @@ fn read_addresses(
     problems: &mut Problems,
 ) {
     let in_spec = spec.load_balancer_ip.as_deref().map(|text| (RequestSource::LoadBalancerIp, text));
-    let mut all = rank_annotations(meta, Request::Addresses, &service.record, details);
+    let mut all = rank_annotations(meta, Request::Addresses, &service.past.record, details);
     all.extend(in_spec);
     let Some((source, text)) = pick_winner(&all, Request::Addresses, details) else { return };
 
@@ -198,16 +197,16 @@ fn is_ignored(requested: IpAddr, service: &Service) -> bool {
     if !would_replace(requested, service) {
         return false;
     }
-    if service.record.addresses.is_empty() {
+    if service.past.record.addresses.is_empty() {
         // `kubectl replace` removes the record, but not the conditions.
-        return !service.has_address_from_ironlb() || service.condition(REQUEST_IGNORED).is_some();
+        return !service.has_address_from_ironlb() || service.past.trusted.had_ignored_request;
     }
-    service.record.ignored_requests.contains(&requested)
+    service.past.record.ignored_requests.contains(&requested)
 }
 
 /// The record counts, because a Service whose status was lost gets its addresses back.
 fn held_or_recorded(service: &Service) -> Vec<IpAddr> {
-    service.addresses().chain(service.record.all()).collect()
+    service.addresses().chain(service.past.record.all()).collect()
 }
 
 fn would_replace(requested: IpAddr, service: &Service) -> bool {

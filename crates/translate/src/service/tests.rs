@@ -1,5 +1,5 @@
 use super::*;
-use ironlb_model::{Condition, ConditionStatus, RequestSource, ResourceVersion, WallTime};
+use ironlb_model::{Condition, ConditionStatus, Record, RequestSource, ResourceVersion, WallTime};
 use serde_json::{Value, json};
 
 fn read(value: Value) -> (Service, Vec<Issue>) {
@@ -57,7 +57,6 @@ fn the_service_of_the_quick_start_is_read() {
             eip_source: Some(RequestSource::Annotation(4)),
             overruled_request: None,
             requested_unreadable: None,
-            record: ironlb_model::Record::default(),
             cluster_addresses: addresses(&["10.96.0.9"]),
             external_ips: addresses(&["192.0.2.8"]),
             details: None,
@@ -81,13 +80,18 @@ fn the_service_of_the_quick_start_is_read() {
             eip_label: Some("pool".into()),
             has_openelb_finalizer: true,
             ingress: [IngressAddress::Ip("192.0.2.7".parse().unwrap())].into(),
-            conditions: vec![Condition {
-                kind: "ironlb.io/AddressAssigned".into(),
-                status: ConditionStatus::True,
-                reason: "Assigned".into(),
-                message: "m".to_owned(),
-            }],
-            assigned_at: Some(WallTime(1_767_323_046)),
+            past: Past {
+                record: Record::default(),
+                trusted: Trusted::read(
+                    vec![Condition {
+                        kind: "ironlb.io/AddressAssigned".into(),
+                        status: ConditionStatus::True,
+                        reason: "Assigned".into(),
+                        message: "m".to_owned(),
+                    }],
+                    Some(WallTime(1_767_323_046))
+                )
+            },
             status_writer: None,
         }
     );

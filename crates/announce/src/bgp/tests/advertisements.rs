@@ -5,6 +5,7 @@ use ironlb_model::{Advertisement, Condition, ConditionStatus, MatchOption, Prefi
 
 use super::policies::{put_policy, rejecting};
 use super::*;
+use crate::site::ServiceWith;
 
 fn entry(peer: &str, length: u8, community: u32) -> Advertisement {
     Advertisement {
@@ -227,8 +228,10 @@ fn site_after_deletion(restrictions: &str) -> Snapshot {
         message: format!("{address} {restrictions}"),
     };
     let mut service = service("s0", &[address]);
-    service.conditions =
-        vec![shown(ADDRESS_ASSIGNED, Reason::EipNotFound), shown(ROUTE_RESTRICTIONS, Reason::AddressNotInEip)];
+    service.set_conditions(vec![
+        shown(ADDRESS_ASSIGNED, Reason::EipNotFound),
+        shown(ROUTE_RESTRICTIONS, Reason::AddressNotInEip),
+    ]);
 
     let mut site = bgp_site(3, 1);
     site.eips.clear();

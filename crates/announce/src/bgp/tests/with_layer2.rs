@@ -1,9 +1,10 @@
 //! Eips with `bgp.enabled`.
 
 use ironlb_model::well_known::condition::ANNOUNCED;
-use ironlb_model::{ADDRESS_ASSIGNED, Condition, ConditionStatus, InterfaceChoice, MacAddr, Service};
+use ironlb_model::{ADDRESS_ASSIGNED, Condition, ConditionStatus, InterfaceChoice, MacAddr};
 
 use super::*;
+use crate::site::ServiceWith;
 use crate::site::interfaces;
 
 /// Two nodes and one Service.
@@ -121,7 +122,8 @@ fn speaker_that_starts_keeps_both_protocols_of_a_deleted_eip() {
     };
     edit_service(&mut site, "s0", |service| {
         let conditions = [(ADDRESS_ASSIGNED, "AddressNotInEip"), (ANNOUNCED, "Layer2AndBgp")].map(shown).into();
-        *service = Service { conditions, ..service.clone() }.trimmed().unwrap();
+        service.set_conditions(conditions);
+        *service = service.clone().trimmed().unwrap();
     });
 
     let found = outcome(&site, on_lan);
@@ -148,7 +150,7 @@ fn speaker_that_starts_answers_for_a_deleted_eip_outside_all_subnets() {
     let conditions = [(ADDRESS_ASSIGNED, "AddressNotInEip"), (ANNOUNCED, "Layer2AndBgp")].map(|(kind, reason)| {
         Condition { kind: kind.into(), status: ConditionStatus::True, reason: reason.into(), message: String::new() }
     });
-    put_service(&mut site, Service { conditions: conditions.into(), ..service("s0", &[ip("203.0.113.7")]) });
+    put_service(&mut site, service("s0", &[ip("203.0.113.7")]).with(|one| one.set_conditions(conditions.into())));
 
     let found = outcome(&site, on_lan);
 

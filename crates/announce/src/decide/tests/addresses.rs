@@ -1,6 +1,7 @@
 //! Which addresses of Services are vips, and to which Eip each belongs.
 
 use super::*;
+use crate::site::ServiceWith;
 
 #[test]
 fn service_that_is_not_ours_or_is_deleted_has_no_vip() {
@@ -91,11 +92,11 @@ fn older_of_two_services_with_one_port_is_served() {
     assert!(decide_at(0, 2, &site).report.withheld.is_empty(), "one node reports");
 
     // The Service got the address later, so it counts as the newer one, whatever its age.
-    edit_service(&mut site, "b", |s| s.assigned_at = Some(WallTime(30)));
+    edit_service(&mut site, "b", |s| s.past.trusted.assigned_at = Some(WallTime(30)));
     assert_eq!(owners(&site, vip(0), &views(2)), [node_name(0)]);
 
     // Another program wrote the address into the status of one Service.
-    edit_service(&mut site, "a", |s| s.record.addresses.clear());
+    edit_service(&mut site, "a", |s| s.past.record.addresses.clear());
     assert_eq!(owners(&site, vip(0), &views(2)), [node_name(1)]);
 
     edit_service(&mut site, "a", |s| s.has_openelb_finalizer = true);
@@ -108,8 +109,12 @@ fn older_of_two_services_with_one_port_is_served() {
 
 /// Sets the condition by which the controller reports whether the Service has its address.
 fn set_assigned(service: &mut Service, status: ConditionStatus) {
-    service.conditions =
-        vec![Condition { kind: ADDRESS_ASSIGNED.into(), status, reason: "".into(), message: String::new() }];
+    service.set_conditions(vec![Condition {
+        kind: ADDRESS_ASSIGNED.into(),
+        status,
+        reason: "".into(),
+        message: String::new(),
+    }]);
 }
 
 #[test]
@@ -121,10 +126,10 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
     }
     let rows = [
         Row { what: "ironlb gave it", change: |_| {}, is_announced: true },
-        Row { what: "another load balancer gave it", change: |s| s.record.addresses.clear(), is_announced: false },
+        Row { what: "another load balancer gave it", change: |s| s.past.record.addresses.clear(), is_announced: false },
         Row {
             what: "OpenELB gave it",
-            change: |s| (s.record.addresses, s.has_openelb_finalizer) = (vec![].into(), true),
+            change: |s| (s.past.record.addresses, s.has_openelb_finalizer) = (vec![].into(), true),
             is_announced: true,
         },
         Row {
@@ -135,7 +140,7 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
         Row {
             what: "the annotation was removed",
             change: |s| {
-                s.record.addresses.clear();
+                s.past.record.addresses.clear();
                 set_assigned(s, ConditionStatus::True);
             },
             is_announced: true,
@@ -143,7 +148,7 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
         Row {
             what: "the annotation was changed",
             change: |s| {
-                s.record = ironlb_model::Record::of([vip(9)]);
+                s.past.record = ironlb_model::Record::of([vip(9)]);
                 set_assigned(s, ConditionStatus::True);
             },
             is_announced: true,
@@ -151,7 +156,7 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
         Row {
             what: "the controller says that another gave it",
             change: |s| {
-                s.record = ironlb_model::Record::of([vip(9)]);
+                s.past.record = ironlb_model::Record::of([vip(9)]);
                 set_assigned(s, ConditionStatus::False);
             },
             is_announced: false,

@@ -10,7 +10,7 @@ use ironlb_model::{
     ADDRESS_ASSIGNED, ANNOUNCED, Condition, ConditionStatus, Event, EventType, NodeName, ObjectRef, Reason, Severity,
     Snapshot, Timestamp, WallTime,
 };
-use ironlb_testkit::{add_speaker, any_snapshot, check, finds, patched};
+use ironlb_testkit::{ServiceWith, add_speaker, any_snapshot, check, finds, patched};
 use proptest::prelude::*;
 use proptest::test_runner::Config;
 use serde_json::Value;
@@ -77,7 +77,7 @@ fn views_agree(
     Arc::make_mut(snapshot.nodes.get_mut(&NodeName::from("n1")).unwrap()).ready = is_ready;
     // The leader would keep the old cause for some seconds, and no time passes here.
     for service in snapshot.services.values_mut() {
-        Arc::make_mut(service).conditions.retain(|shown| shown.kind != ANNOUNCED);
+        Arc::make_mut(service).edit_conditions(|all| all.retain(|shown| shown.kind != ANNOUNCED));
     }
     let (last, events) = settle(&mut snapshot);
 
@@ -88,8 +88,8 @@ fn views_agree(
     let (doctor, status, metrics) =
         (examine(&facts), status(&facts), overview(&snapshot, &last.plan, &last.overlay, &[]));
     for service in snapshot.services.values() {
-        let Some(assigned) = service.condition(ADDRESS_ASSIGNED) else { continue };
-        let (id, announced) = (&service.id, service.condition(ANNOUNCED));
+        let Some(assigned) = service.shown_condition(ADDRESS_ASSIGNED) else { continue };
+        let (id, announced) = (&service.id, service.shown_condition(ANNOUNCED));
         let object = ObjectRef::Service(id.clone());
         let explained = explain(&snapshot, id).ok_or("not explained")?.conditions;
         // The messages may differ: only the leader knows how long a restored Service still waits for its second,

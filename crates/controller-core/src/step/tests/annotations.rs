@@ -38,7 +38,7 @@ impl Object {
         let time = "2026-01-02T03:04:05Z";
         let conditions: Vec<_> = self
             .stored
-            .conditions
+            .shown_conditions()
             .iter()
             .map(|one| json!({"type": one.kind, "status": one.status.as_str(), "lastTransitionTime": time}))
             .collect();
@@ -47,10 +47,11 @@ impl Object {
             "spec": {"type": "LoadBalancer", "loadBalancerIP": self.in_spec},
             "status": {"loadBalancer": {"ingress": ingress}, "conditions": conditions},
         });
-        manifest["metadata"]["annotations"][ALLOCATION] = ironlb_translate::record_text(&self.stored.record).into();
+        manifest["metadata"]["annotations"][ALLOCATION] =
+            ironlb_translate::record_text(&self.stored.past.record).into();
         let (read, _) = ironlb_translate::service(&serde_json::from_value(manifest).unwrap());
-        let Service { id, ports, conditions, assigned_at, has_openelb_finalizer, .. } = self.stored.clone();
-        Service { id, ports, conditions, assigned_at, has_openelb_finalizer, ..read }
+        let Service { id, ports, past, has_openelb_finalizer, .. } = self.stored.clone();
+        Service { id, ports, has_openelb_finalizer, ..read }.with(|read| read.past.trusted = past.trusted)
     }
 
     fn addresses(&self) -> Vec<IpAddr> {
@@ -83,7 +84,7 @@ fn histories(request: Request, values: &[&'static str]) -> Vec<Object> {
     // Further annotations follow the same rules as MetalLB's two.
     let names = request.annotations().skip(1).take(3);
     let annotations: Vec<_> = names.flat_map(|(_, name)| values.iter().map(move |value| (name, *value))).collect();
-    let adopted = service("n/s").holds(&[HELD]).with(|s| s.record = Record::default());
+    let adopted = service("n/s").holds(&[HELD]).with(|s| s.past.record = Record::default());
     let origins = [service("n/s"), adopted.clone(), adopted.with(|s| s.has_openelb_finalizer = true)];
     let mut all = Vec::new();
     for (index, one) in annotations.iter().enumerate() {
@@ -116,7 +117,7 @@ fn copies(before: &Object, own: &'static str) -> Vec<Object> {
     // Without the record, an overridden Eip counts. It can grant an address that the Service has requested in vain so
     // far.
     let waits = before.stored.requested.iter().any(|address| !before.addresses().contains(address));
-    if own == EIP && waits && !before.stored.record.overridden.is_empty() {
+    if own == EIP && waits && !before.stored.past.record.overridden.is_empty() {
         return all;
     }
     for mut replaced in all.clone() {
@@ -142,7 +143,7 @@ fn copying_a_request_to_our_annotation_moves_no_address() {
                 );
 
                 // The faulty version, which must move an address.
-                copy.stored.record.overridden.clear();
+                copy.stored.past.record.overridden.clear();
                 needs_record = needs_record || copy.reconciled().addresses() != before.addresses();
             }
         }
@@ -224,7 +225,7 @@ fn eip_that_contradicts_the_requested_address_is_reported() {
     object.annotations.insert(EIP, "b");
     let after = object.reconciled();
     assert_eq!(after.addresses(), [ip(HELD)]);
-    assert_eq!(after.stored.condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().reason, "RequestIgnored");
+    assert_eq!(after.stored.shown_condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().reason, "RequestIgnored");
 }
 
 #[test]
@@ -235,7 +236,7 @@ fn steps_in_the_message_swap_two_addresses() {
     both[1].annotations.insert(ADDRESSES, HELD);
     both = reconcile(both);
     for object in &both {
-        let shown = object.stored.condition(ironlb_model::ADDRESS_ASSIGNED).unwrap();
+        let shown = object.stored.shown_condition(ironlb_model::ADDRESS_ASSIGNED).unwrap();
         assert!(shown.message.contains("request a third, free address"), "{shown:?}");
     }
 

@@ -12,7 +12,7 @@ const V6: &str = "fd00::1";
 
 fn restored(addresses: &[&str]) -> Service {
     service("n/s").dual(FamilyPolicy::PreferDualStack).with(|s| {
-        s.record = record(addresses);
+        s.past.record = record(addresses);
         s.families = ips(addresses).into_iter().map(IpFamily::of).collect();
     })
 }
@@ -21,7 +21,7 @@ fn restored(addresses: &[&str]) -> Service {
 fn serving(addresses: &[&str]) -> Snapshot {
     let mut cluster = snapshot(&[eip("a", "10.0.0.1, fd00::1")], &[restored(addresses)]);
     settle(&mut cluster, &mut memory(), seconds(0));
-    edit(&mut cluster, |s| s.assigned_at = Some(WallTime(-7)));
+    edit(&mut cluster, |s| s.past.trusted.assigned_at = Some(WallTime(-7)));
     cluster
 }
 
@@ -57,7 +57,7 @@ fn ip_mode_follows_the_source_ranges_and_keeps_the_addresses_and_their_time() {
         assert_eq!(proxied_with(&mut cluster, &[range]), ips(&[closed]), "{name}");
         assert_eq!(proxied_with(&mut cluster, &["192.0.2.0/24", "2001:db8::/32"]), ips(&[]), "{name}");
         assert_eq!(Vec::from_iter(stored(&cluster).addresses()), ips(addresses), "{name}");
-        assert_eq!(stored(&cluster).assigned_at, Some(WallTime(-7)), "{name}");
+        assert_eq!(stored(&cluster).past.trusted.assigned_at, Some(WallTime(-7)), "{name}");
     }
 }
 

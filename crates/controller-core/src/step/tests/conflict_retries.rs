@@ -71,7 +71,7 @@ impl Site {
                 }
             }
             if self.forges_records {
-                service.record = Default::default();
+                service.past.record = Default::default();
             }
         }
         report.conflicts.truncate(MAX_CONFLICTS);
@@ -83,7 +83,7 @@ impl Site {
     }
 
     fn reason(&self, id: &str) -> &str {
-        &self.snapshot.services[&service(id).id].condition(ADDRESS_ASSIGNED).unwrap().reason
+        &self.snapshot.services[&service(id).id].shown_condition(ADDRESS_ASSIGNED).unwrap().reason
     }
 
     fn edit_service(&mut self, change: impl Fn(&mut Service)) {

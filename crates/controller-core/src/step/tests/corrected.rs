@@ -91,7 +91,7 @@ impl Site {
     }
 
     fn condition(&self, name: &str) -> &Condition {
-        self.0.services[&ServiceId::new("n", name)].condition(ADDRESS_ASSIGNED).unwrap()
+        self.0.services[&ServiceId::new("n", name)].shown_condition(ADDRESS_ASSIGNED).unwrap()
     }
 
     fn command(&self, name: &str) -> &str {
@@ -195,7 +195,7 @@ fn any_doubt_keeps_the_address_also_after_it_has_ended() {
         let mut later = Site::corrected();
         later.eip().status = site.eip().status.clone();
         for service in ["a", "b"] {
-            later.service(service).conditions = site.service(service).conditions.clone();
+            later.service(service).set_conditions(site.service(service).shown_conditions().to_vec());
             remove_marks(later.service(service));
         }
         later.reconcile();

@@ -232,7 +232,7 @@ fn run(view_change: ViewChange, ops: &[Op]) -> Result<(), String> {
 fn using_the_label(snapshot: &mut Snapshot) {
     for service in snapshot.services.values_mut().filter(|service| service.eip_label.is_some()) {
         let service = Arc::make_mut(service);
-        service.record.addresses.iter_mut().for_each(|entry| entry.requested_eip.clone_from(&service.eip_label));
+        service.past.record.addresses.iter_mut().for_each(|entry| entry.requested_eip.clone_from(&service.eip_label));
     }
 }
 

@@ -55,7 +55,7 @@ fn add_service(site: &mut Snapshot, service: Service) {
 }
 
 fn announced<'a>(site: &'a Snapshot, id: &str) -> &'a Condition {
-    site.services[&service(id).id].condition(ANNOUNCED).unwrap()
+    site.services[&service(id).id].shown_condition(ANNOUNCED).unwrap()
 }
 
 /// The vips of a speaker that has just started, each with true if it needs a probe.
@@ -144,9 +144,9 @@ fn mark_outlasts_edits_of_the_eip_and_of_the_annotations() {
         ("opt-out without a record, and back", |site| {
             site.eips.clear();
             let before = Service::clone(&site.services[&service("n/hidden").id]);
-            edit_service(site, "n/hidden", |s| (s.opt_in, s.record) = (OptIn::Other, Record::default()));
+            edit_service(site, "n/hidden", |s| (s.opt_in, s.past.record) = (OptIn::Other, Record::default()));
             run_controller(site);
-            edit_service(site, "n/hidden", |s| (s.opt_in, s.record) = (before.opt_in, before.record));
+            edit_service(site, "n/hidden", |s| (s.opt_in, s.past.record) = (before.opt_in, before.past.record));
         }),
     ];
     for (what, edit) in edits {
@@ -172,8 +172,8 @@ fn mark_and_peers_are_both_kept_after_the_eip_is_deleted() {
     run_controller(&mut site);
 
     let shown = &site.services[&service("n/s").id];
-    assert!(shown.marks(ip(FIRST)).is_hidden);
-    assert_eq!(shown.recorded_routes(ip(FIRST)).advertisements, [private]);
+    assert!(shown.past.marks(ip(FIRST)).is_hidden);
+    assert_eq!(shown.past.trusted.restrictions(ip(FIRST)).unwrap().routes().advertisements, [private]);
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn cleared_addresses_come_back_as_they_were_while_a_selector_is_invalid() {
 
 #[test]
 fn address_from_a_backup_is_hidden_while_a_selector_is_invalid() {
-    let restored = service("n/s").with(|s| s.record = record(&[FIRST]));
+    let restored = service("n/s").with(|s| s.past.record = record(&[FIRST]));
     let mut site = snapshot(&[pool("a", RANGE, AnnouncedServices::Unreadable)], &[restored]);
 
     run_controller(&mut site);

@@ -69,7 +69,7 @@ fn wait_for_the_newest_eip_rules_out_later_steps_writes_nothing_and_ends_by_itse
 #[test]
 fn only_the_choice_of_a_default_or_plain_eip_waits() {
     let new = || service("n/s");
-    let restored = || new().with(|s| s.record = record(&[PUBLIC]));
+    let restored = || new().with(|s| s.past.record = record(&[PUBLIC]));
     let sharer = || service("n/a").key("k").ports(&[443]).requested(&[PUBLIC]);
     let rows: [(&str, Eip, Vec<Service>); 8] = [
         ("named", public(), vec![new().eip("public")]),

@@ -77,7 +77,12 @@ fn only_the_search_skips_an_address_that_has_left_a_node() {
             service: web(),
             want: FLOATING,
         },
-        Row { name: "record", eip: pool(), service: web().with(|s| s.record = record(&[FLOATING])), want: FLOATING },
+        Row {
+            name: "record",
+            eip: pool(),
+            service: web().with(|s| s.past.record = record(&[FLOATING])),
+            want: FLOATING,
+        },
         Row {
             name: "allowNodeAddresses",
             eip: pool().with(|e| e.node_addresses = [ip(FLOATING)].into()),
@@ -112,7 +117,7 @@ fn waiting_service_gets_the_address_five_minutes_after_it_has_left_the_node() {
     let waiting = cluster.settle(1299);
     assert_eq!(reasons(&waiting.plan, "n/web"), ["NoFreeAddress"]);
     assert_eq!(waiting.next_wake, Some(seconds(1300)));
-    let shown = cluster.snapshot.services[&service("n/web").id].condition(ADDRESS_ASSIGNED).unwrap();
+    let shown = cluster.snapshot.services[&service("n/web").id].shown_condition(ADDRESS_ASSIGNED).unwrap();
     assert!(shown.message.contains("1 of 1 in use in Eip a or on a node in the last five minutes"), "{shown:?}");
     assert!(shown.message.contains("; wait up to five minutes, or expand spec.address"), "{shown:?}");
 
@@ -121,7 +126,7 @@ fn waiting_service_gets_the_address_five_minutes_after_it_has_left_the_node() {
 
 #[test]
 fn vip_that_was_bound_on_a_node_is_free_at_once() {
-    let holder = service("n/old").holds(&[FLOATING]).with(|s| s.record = record(&[FLOATING]));
+    let holder = service("n/old").holds(&[FLOATING]).with(|s| s.past.record = record(&[FLOATING]));
     let mut cluster = TestCluster::new(eip("a", FLOATING).default_eip(), &[holder]);
     cluster.delete_services(1000);
     cluster.remove_from_node(1002);
@@ -144,7 +149,7 @@ fn address_that_came_back_to_a_node_as_a_vip_is_free_after_its_release() {
 
 #[test]
 fn former_vip_that_stayed_on_a_node_is_skipped() {
-    let holder = service("n/old").holds(&[FLOATING]).with(|s| s.record = record(&[FLOATING]));
+    let holder = service("n/old").holds(&[FLOATING]).with(|s| s.past.record = record(&[FLOATING]));
     let mut cluster = TestCluster::new(pool(), &[holder]);
     cluster.delete_services(1000);
     cluster.remove_from_node(2000);

@@ -112,7 +112,7 @@ fn family_that_cannot_move_yet_follows_later() {
 fn service_that_names_no_eip_has_no_condition_for_it() {
     let site = served(service(ID));
 
-    assert_eq!(site.services[&service(ID).id].condition(REQUESTED_EIP), None);
+    assert_eq!(site.services[&service(ID).id].shown_condition(REQUESTED_EIP), None);
 }
 
 /// Stored Services can lack the condition, although they name an Eip.
@@ -123,7 +123,7 @@ fn unchanged_replace_moves_no_service_without_the_condition() {
         let mut site = served(service(ID).eip("public"));
         site.eips = snapshot(later_eips, &[]).eips;
         settle(&mut site, &mut memory(), seconds(1));
-        edit(&mut site).conditions.retain(|shown| shown.kind != REQUESTED_EIP);
+        edit(&mut site).edit_conditions(|all| all.retain(|shown| shown.kind != REQUESTED_EIP));
 
         remove_marks(edit(&mut site));
         settle(&mut site, &mut memory(), seconds(1));
@@ -151,10 +151,10 @@ fn unchanged_replace_does_not_apply_a_renamed_annotation_that_was_overridden() {
     };
     let of_openelb = "eip.openelb.kubesphere.io/v1alpha2";
     let mut site = served(read(serde_json::json!({of_openelb: "public", "metallb.io/address-pool": "private"})));
-    let Service { ingress, conditions, .. } = edit(&mut site).clone();
+    let Service { ingress, past, .. } = edit(&mut site).clone();
 
     let renamed = read(serde_json::json!({of_openelb: "public", "ironlb.io/eip": "private"}));
-    *edit(&mut site) = Service { ingress, conditions, ..renamed };
+    *edit(&mut site) = Service { ingress, ..renamed }.with(|renamed| renamed.past.trusted = past.trusted);
     settle(&mut site, &mut memory(), seconds(1));
 
     assert_eq!(addresses(&site), ips(&["10.0.0.1"]));

@@ -182,8 +182,8 @@ fn check_replace(history: &History, deleted_eip: Option<&str>, replace: fn(&mut 
 
 fn remove_status(service: &mut Service) {
     service.ingress.clear();
-    service.conditions.clear();
-    service.assigned_at = None;
+    service.edit_conditions(|all| all.clear());
+    service.past.trusted.assigned_at = None;
 }
 
 /// A cluster before and after a restore.
@@ -222,7 +222,9 @@ impl Restore {
                 let is_exception = self.was_asked_to_move(old, lost)
                     || self.is_overtaken(old, lost)
                     || self.cannot_share_again(old, lost);
-                check(is_exception, || format!("{} lost {lost}, and shows {:?}", old.id, new.conditions.first()))?;
+                check(is_exception, || {
+                    format!("{} lost {lost}, and shows {:?}", old.id, new.shown_conditions().first())
+                })?;
             }
         }
         Ok(())
@@ -289,13 +291,13 @@ fn other_request(service: &Service, held: IpAddr) -> Option<IpAddr> {
 /// Broken: the backup does not have the record.
 fn without_the_record(service: &mut Service) {
     remove_status(service);
-    service.record = Record::default();
+    service.past.record = Record::default();
 }
 
 /// Broken: only the record proves that an address is from ironlb.
 fn without_the_conditions(service: &mut Service) {
     remove_marks(service);
-    service.conditions.clear();
+    service.edit_conditions(|all| all.clear());
 }
 
 #[test]

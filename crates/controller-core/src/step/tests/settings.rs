@@ -35,7 +35,8 @@ fn install(now: &mut Snapshot, settings: Settings) -> Vec<&'static str> {
 
 /// The Service has 10.0.0.5, which is not the lowest free address.
 fn served(service: Service) -> Snapshot {
-    let mut now = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[service.with(|s| s.record = record(&["10.0.0.5"]))]);
+    let mut now =
+        snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[service.with(|s| s.past.record = record(&["10.0.0.5"]))]);
     install(&mut now, right());
     now
 }
@@ -54,12 +55,12 @@ fn service_keeps_its_address_and_says_that_it_is_not_selected() {
 
         let kept = the_service(&mut now).clone();
         assert_eq!(kept.ingress, before.ingress);
-        assert_eq!(kept.record.addresses, before.record.addresses);
-        assert!(kept.condition(ADDRESS_ASSIGNED).unwrap().message.contains("no longer select"));
+        assert_eq!(kept.past.record.addresses, before.past.record.addresses);
+        assert!(kept.shown_condition(ADDRESS_ASSIGNED).unwrap().message.contains("no longer select"));
         assert!(now.settings.serves(&kept.trimmed().unwrap()), "speakers announce it");
 
         install(&mut now, right());
-        assert_eq!(the_service(&mut now).condition(ADDRESS_ASSIGNED), before.condition(ADDRESS_ASSIGNED));
+        assert_eq!(the_service(&mut now).shown_condition(ADDRESS_ASSIGNED), before.shown_condition(ADDRESS_ASSIGNED));
     }
 }
 
@@ -103,7 +104,7 @@ fn mistaken_opt_in_keeps_what_a_backup_or_openelb_has_left() {
         let mut now = served(one.clone());
         let after = the_service(&mut now);
         assert_eq!(after.ingress, one.ingress);
-        assert_eq!(after.record, record(&["10.0.0.5"]));
+        assert_eq!(after.past.record, record(&["10.0.0.5"]));
     }
 }
 
@@ -122,13 +123,13 @@ fn owner_releases_the_address_of_a_service_that_is_not_selected() {
         install(&mut now, wrong());
         let left = the_service(&mut now);
         assert!(left.ingress.is_empty(), "{left:?}");
-        assert!(left.conditions.is_empty(), "{left:?}");
+        assert!(left.shown_conditions().is_empty(), "{left:?}");
     }
 }
 
 #[test]
 fn without_proof_in_the_status_ironlb_neither_serves_nor_releases() {
-    let recorded = || plain(None, OptIn::Absent).with(|s| s.record = record(&["10.0.0.5"]));
+    let recorded = || plain(None, OptIn::Absent).with(|s| s.past.record = record(&["10.0.0.5"]));
     for (what, one) in [
         ("a restored backup", recorded()),
         ("a forged record", recorded().holds(&["10.0.0.5"])),
@@ -141,8 +142,8 @@ fn without_proof_in_the_status_ironlb_neither_serves_nor_releases() {
 
         let after = the_service(&mut now).clone();
         assert_eq!(after.ingress, one.ingress, "{what}");
-        assert_eq!(after.record, one.record, "{what}");
-        assert_eq!(after.conditions.len(), 0, "{what}");
+        assert_eq!(after.past.record, one.past.record, "{what}");
+        assert_eq!(after.shown_conditions().len(), 0, "{what}");
         assert!(!now.settings.serves(&after), "{what}");
 
         install(&mut now, right());

@@ -51,7 +51,7 @@ impl Cluster {
             other_load_balancers: Vec::new(),
             others: Vec::new(),
             annotations: json!({}),
-            web: service("n/web").holds(addresses).with(|s| s.record = Record::default()),
+            web: service("n/web").holds(addresses).with(|s| s.past.record = Record::default()),
             memory: memory(),
             now: 0,
             warnings: Vec::new(),
@@ -71,11 +71,11 @@ impl Cluster {
             "spec": {"type": "LoadBalancer"},
             "status": {"loadBalancer": {"ingress": ingress}},
         });
-        manifest["metadata"]["annotations"][ALLOCATION] = ironlb_translate::record_text(&self.web.record).into();
+        manifest["metadata"]["annotations"][ALLOCATION] = ironlb_translate::record_text(&self.web.past.record).into();
         let (read, _) = ironlb_translate::service(&serde_json::from_value(manifest).unwrap());
-        let Service { id, version, families, family_policy, ports, conditions, assigned_at, eip_label, .. } =
-            self.web.clone();
-        let web = Service { id, version, families, family_policy, ports, conditions, assigned_at, eip_label, ..read };
+        let Service { id, version, families, family_policy, ports, past, eip_label, .. } = self.web.clone();
+        let mut web = Service { id, version, families, family_policy, ports, eip_label, ..read };
+        web.past.trusted = past.trusted;
 
         let mut now = snapshot(&self.eips, &[self.others.clone(), vec![web]].concat());
         now.settings.service_selection = ServiceSelection::All;
@@ -102,7 +102,7 @@ impl Cluster {
     }
 
     fn restore(&mut self) {
-        (self.web.ingress, self.web.conditions, self.web.assigned_at) = Default::default();
+        (self.web.ingress, self.web.past.trusted) = Default::default();
         self.memory = memory();
         self.reconcile();
     }
@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     fn assigned(&self) -> &Condition {
-        self.web.condition(ADDRESS_ASSIGNED).unwrap()
+        self.web.shown_condition(ADDRESS_ASSIGNED).unwrap()
     }
 
     #[track_caller]
@@ -282,7 +282,7 @@ fn restored_service_gets_a_new_address_only_if_all_of_its_own_are_taken() {
         cluster.restore();
 
         assert_eq!(cluster.announced(), ips(&[expected]));
-        assert_eq!(cluster.web.record.allocated().count(), 1);
+        assert_eq!(cluster.web.past.record.allocated().count(), 1);
     }
 }
 
@@ -302,7 +302,7 @@ fn forged_record_gets_eight_addresses_at_most_and_keeps_the_quota() {
     for (quota, expected) in [(3, 3), (20, 8)] {
         let mut cluster = Cluster::serving(&[FREE]);
         cluster.eips = vec![eip_a().quota(quota)];
-        cluster.web.record = record(&[&[FREE], &NINE[..]].concat());
+        cluster.web.past.record = record(&[&[FREE], &NINE[..]].concat());
 
         cluster.reconcile();
 
@@ -319,7 +319,7 @@ fn tenant_cannot_collect_addresses_beside_another_load_balancer() {
     cluster.eips = vec![eip_a().quota(2)];
 
     for next in NINE {
-        cluster.web.record = record(&[FREE, next]);
+        cluster.web.past.record = record(&[FREE, next]);
         cluster.reconcile();
     }
 
@@ -345,7 +345,7 @@ fn old_record_adds_no_address_to_a_service_that_has_moved() {
             cluster.eips = if has_eip { vec![eip_a(), eip_b()] } else { vec![eip_b()] };
             cluster.reconcile();
 
-            cluster.web.record = record(old);
+            cluster.web.past.record = record(old);
             cluster.reconcile();
 
             assert_eq!(Vec::from_iter(cluster.web.addresses()), ips(&[FREE]), "{old:?}, {has_eip}");
@@ -360,7 +360,7 @@ fn old_record_that_has_one_of_two_addresses_withdraws_none_without_an_eip() {
     cluster.eips = vec![eip_b()];
     cluster.reconcile();
 
-    cluster.web.record = record(&[B]);
+    cluster.web.past.record = record(&[B]);
 
     assert_eq!(cluster.announced(), ips(&[A, B]), "before the controller runs");
     cluster.reconcile();
@@ -405,12 +405,12 @@ fn loss_of_the_record_changes_no_announcement_beside_an_unserved_address() {
         cluster.eips = later_eips;
         cluster.reconcile();
 
-        cluster.web.record = Record::default();
+        cluster.web.past.record = Record::default();
         assert_eq!(cluster.announced(), ips(served), "{name}, before the controller runs");
         cluster.reconcile();
         assert_eq!(cluster.announced(), ips(served), "{name}");
 
-        cluster.web.record = record(&[B]);
+        cluster.web.past.record = record(&[B]);
         assert_eq!(cluster.announced(), ips(served), "{name}, with an old record");
     }
 }
@@ -445,7 +445,7 @@ fn restore_names_no_address_that_it_still_waits_for_or_that_a_request_replaces()
 #[test]
 fn address_is_released_by_removing_it_from_the_status_together_with_the_record() {
     let mut cluster = Cluster::serving(&[A, B]);
-    (cluster.web.ingress, cluster.web.record) = ([IngressAddress::Ip(ip(A))].into(), Record::default());
+    (cluster.web.ingress, cluster.web.past.record) = ([IngressAddress::Ip(ip(A))].into(), Record::default());
 
     cluster.reconcile();
 

@@ -22,7 +22,7 @@ fn set_owner(site: &mut Snapshot, node: &str, is_owner: bool) {
 
 fn reason_at(site: &mut Snapshot, memory: &mut Memory, second: u64) -> String {
     crate::testing::settle(site, memory, seconds(second));
-    site.services[&ServiceId::new("n", "s")].condition(ANNOUNCED).unwrap().reason.to_string()
+    site.services[&ServiceId::new("n", "s")].shown_condition(ANNOUNCED).unwrap().reason.to_string()
 }
 
 #[test]

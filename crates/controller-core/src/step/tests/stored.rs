@@ -90,7 +90,7 @@ fn services<'a>(release: &str, objects: &'a [Value], site: &'a Snapshot) -> Vec<
         assert_eq!(now.addresses().collect::<Vec<_>>(), had, "{release}: {}", now.id);
 
         // A later release or a restore may add fields.
-        let message = now.condition(ROUTE_RESTRICTIONS).map_or("", |condition| &condition.message);
+        let message = now.shown_condition(ROUTE_RESTRICTIONS).map_or("", |condition| &condition.message);
         for field in condition(stored, ROUTE_RESTRICTIONS, "message").unwrap_or_default().split([' ', ';']) {
             assert!(message.contains(field), "{release}: {} lacks {field}: {message}", now.id);
         }
@@ -124,10 +124,10 @@ fn stored_services_keep_their_addresses_records_and_marks() {
         for (stored, now) in services(release, &objects, &site) {
             let name = format!("{release}: {}", now.id);
             let record = &stored["metadata"]["annotations"]["ironlb.io/allocation"];
-            assert_eq!(ironlb_translate::record_text(&now.record), record.as_str().unwrap(), "{name}");
+            assert_eq!(ironlb_translate::record_text(&now.past.record), record.as_str().unwrap(), "{name}");
 
             let reason = condition(stored, ANNOUNCED, "reason").unwrap();
-            for marks in now.addresses().map(|address| now.marks(address)) {
+            for marks in now.addresses().map(|address| now.past.marks(address)) {
                 assert_eq!(marks.is_hidden, reason == "AddressHidden", "{name}");
                 assert_eq!(marks.is_unannounced, matches!(reason, "AddressHidden" | "AddressConflict"), "{name}");
             }
@@ -150,7 +150,7 @@ fn services_that_are_restored_without_a_status_get_their_addresses_and_marks_bac
 
             for (stored, now) in services(release, &objects, &site) {
                 let reason = condition(stored, ANNOUNCED, "reason").unwrap();
-                for marks in now.addresses().map(|address| now.marks(address)) {
+                for marks in now.addresses().map(|address| now.past.marks(address)) {
                     assert_eq!(marks.is_hidden, reason == "AddressHidden", "{release}: {}", now.id);
                     assert!(marks.is_unannounced || reason != "AddressConflict", "{release}: {}", now.id);
                 }

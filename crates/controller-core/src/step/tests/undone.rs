@@ -33,9 +33,9 @@ fn no_object_is_rewritten_without_end() {
     type Undo = fn(&mut Snapshot);
     let rows: [(&str, Undo); 7] = [
         ("label and annotations", |now| remove_marks(the_service(now))),
-        ("a fixed annotation", |now| the_service(now).record = record(&["10.0.0.7"])),
+        ("a fixed annotation", |now| the_service(now).past.record = record(&["10.0.0.7"])),
         ("addresses", |now| the_service(now).ingress.clear()),
-        ("conditions", |now| the_service(now).conditions.clear()),
+        ("conditions", |now| the_service(now).edit_conditions(|all| all.clear())),
         ("the address of another Service", |now| {
             the_service(now).ingress =
                 ["10.0.0.2", "10.0.0.1"].map(|a| IngressAddress::Ip(ip(a))).into_iter().collect();
@@ -96,7 +96,7 @@ fn user_is_told_once_and_news_does_not_wait() {
 
     add_speaker(&mut now, "n1", &[("10.0.0.2", "eth0")], &[]);
     settle(&mut now, &mut memory, seconds(200));
-    assert_eq!(the_service(&mut now).condition(ironlb_model::ANNOUNCED).unwrap().reason, "Layer2");
+    assert_eq!(the_service(&mut now).shown_condition(ironlb_model::ANNOUNCED).unwrap().reason, "Layer2");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn record_and_finalizer_do_not_wait_for_the_report_of_the_next_owner() {
         add_speaker(&mut now, "n1", &[], &[]);
         settle(&mut now, &mut memory, seconds(21));
 
-        assert_eq!(the_service(&mut now).record, record(&["10.0.0.2"]), "{what}");
+        assert_eq!(the_service(&mut now).past.record, record(&["10.0.0.2"]), "{what}");
         assert!(!the_service(&mut now).has_openelb_finalizer, "{what}");
     }
 }

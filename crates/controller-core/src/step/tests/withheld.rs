@@ -139,7 +139,7 @@ impl TestCluster {
         let services = [(WITHHELD, 1), (LIVE, 2)].map(|(id, last)| {
             let mut one = Service { is_always_announced: true, ..service(id) };
             if layout.is_restored {
-                one.record = Record::of([layout.address(last)]);
+                one.past.record = Record::of([layout.address(last)]);
             } else {
                 one.requested = vec![layout.address(last)];
             }
@@ -303,7 +303,7 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
         check(was_released || !cluster.has_dropped_conflict, || format!("{withheld} has lost its conflict"))?;
         check(cluster.service(WITHHELD).has_in_status(withheld), || format!("{withheld} is replaced"))?;
         check(layout.with_bgp || !cluster.has_route(), || "an Eip without BGP has caused a route".to_owned())?;
-        check(!cluster.service(LIVE).marks(live).is_unannounced, || format!("{live} is unannounced again"))?;
+        check(!cluster.service(LIVE).past.marks(live).is_unannounced, || format!("{live} is unannounced again"))?;
     }
 
     check(cluster.is_announced(live), || format!("{live} is no longer announced"))?;
@@ -315,7 +315,7 @@ fn run(layout: Layout, ops: &[Op], view_change: ViewChange) -> Result<(), String
         check(cluster.is_announced(withheld), || format!("{withheld} is still withheld"))?;
     }
     if is_lan_known && !was_released {
-        let shown = cluster.service(WITHHELD).condition(ANNOUNCED).unwrap();
+        let shown = cluster.service(WITHHELD).shown_condition(ANNOUNCED).unwrap();
         check(shown.reason == Reason::AddressConflict, || format!("{WITHHELD} shows {shown:?}"))?;
     }
     Ok(())
@@ -410,13 +410,13 @@ fn address_of_a_deleted_eip_that_only_allocated_gets_no_route() {
     cluster.settle();
     cluster.perform(Op::Delete("a"));
     let live = Arc::make_mut(cluster.snapshot.services.get_mut(&service(LIVE).id).unwrap());
-    live.conditions.retain(|shown| shown.kind != ANNOUNCED);
+    live.edit_conditions(|all| all.retain(|shown| shown.kind != ANNOUNCED));
 
     cluster.perform(Op::RestartSpeaker);
     cluster.settle();
 
     assert!(!cluster.has_route());
-    assert_eq!(cluster.service(LIVE).condition(ANNOUNCED).unwrap().reason, "NoMatchingEip");
+    assert_eq!(cluster.service(LIVE).shown_condition(ANNOUNCED).unwrap().reason, "NoMatchingEip");
 }
 
 /// A speaker can start before a controller has copied the mark to the condition.
@@ -426,7 +426,7 @@ fn address_stays_withheld_if_only_the_record_has_its_mark() {
     for first in [Op::RunSpeaker, Op::RunController] {
         let mut cluster = TestCluster::new(layout, |_| {});
         let stored = Arc::make_mut(cluster.snapshot.services.get_mut(&service(WITHHELD).id).unwrap());
-        stored.conditions.retain(|shown| shown.kind != ROUTE_RESTRICTIONS);
+        stored.edit_conditions(|all| all.retain(|shown| shown.kind != ROUTE_RESTRICTIONS));
 
         for op in [Op::RestartSpeaker, Op::NewLeader, first, Op::RunController, Op::Replace(WITHHELD)] {
             cluster.perform(op);

@@ -98,11 +98,11 @@ impl Numbers {
 
 fn encode_service(text: &mut String, numbers: &mut Numbers, service: &Service) {
     let (version, created) = (numbers.version(service.version), numbers.time(service.created));
-    let assigned = service.assigned_at.map(|at| numbers.time(at));
+    let assigned = service.past.trusted.assigned_at.map(|at| numbers.time(at));
     let held: Vec<IpAddr> = service.addresses().collect();
-    write!(text, " [{} {version} {created} {assigned:?} {held:?} {:?}", service.id.name, service.record.addresses)
+    write!(text, " [{} {version} {created} {assigned:?} {held:?} {:?}", service.id.name, service.past.record.addresses)
         .unwrap();
-    for condition in &service.conditions {
+    for condition in service.shown_conditions() {
         write!(text, " {} {}", condition.reason, condition.message).unwrap();
     }
     text.push(']');

@@ -105,7 +105,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
                 in_both(site, &[Protocol::Layer2, Protocol::Bgp]);
                 site.eips.clear();
                 let service = std::sync::Arc::make_mut(site.services.values_mut().next().unwrap());
-                service.record = Record::of([ip("10.0.0.1")]);
+                service.past.record = record(&["10.0.0.1"]);
             },
             is_announced: true,
             reason: "Layer2AndBgp",

@@ -107,3 +107,8 @@ pub(super) fn advertise(snapshot: &mut Snapshot, node: &str, vips: &[&str], peer
     report.bgp.advertised_count = u64::try_from(vips.len()).unwrap();
     report.bgp.established = peers.iter().map(|peer| ((*peer).to_owned(), [IpFamily::V4].into())).collect();
 }
+
+/// True if the first vip of the first Service may have clients, so that it must not be replaced.
+pub(super) fn may_be_announced(site: &Snapshot) -> bool {
+    Announcers::new(site).may_be_announced(&planned(site).services[0].verdict.vips[0])
+}

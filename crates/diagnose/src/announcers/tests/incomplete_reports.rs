@@ -40,8 +40,5 @@ fn status_is_unknown_if_the_list_is_cut() {
     one.speakers.insert("n1".into(), std::sync::Arc::new(cut));
     assert_eq!(announced(&one).unwrap().status, ConditionStatus::Unknown);
     // A vip that may be announced is never replaced.
-    let record = Record { unannounced: [ip("10.0.0.1")].into(), ..Record::default() };
-    let plan = planned(&one);
-    let record = Announcers::new(&one).without_announced(record, &plan.services[0].verdict);
-    assert!(record.unannounced.is_empty());
+    assert!(may_be_announced(&one));
 }

@@ -9,9 +9,7 @@ fn vip_that_only_bgp_announces_is_no_longer_new() {
         let mut site = holding(&["10.0.0.1"]);
         ["n1", "n2"].iter().for_each(|node| add_speaker(&mut site, node, &[], &[]));
         in_both(&mut site, if advertises { &[Protocol::Bgp] } else { &[] });
-        let record = Record { unannounced: [ip("10.0.0.1")].into(), ..Record::default() };
-        let record = Announcers::new(&site).without_announced(record, &planned(&site).services[0].verdict);
-        assert_eq!(record.unannounced.is_empty(), advertises);
+        assert_eq!(may_be_announced(&site), advertises);
     }
 }
 
@@ -22,24 +20,20 @@ fn vip_stays_new_beside_a_full_list() {
     let owned: Vec<_> = others.iter().map(|vip| (vip.as_str(), "eth0")).collect();
     add_speaker(&mut site, "n1", &owned, &[]);
     std::sync::Arc::make_mut(site.speakers.values_mut().next().unwrap()).owned_count = 50_000;
-    let record = Record { unannounced: [ip("10.0.0.1")].into(), ..Record::default() };
-    assert_eq!(Announcers::new(&site).without_announced(record.clone(), &planned(&site).services[0].verdict), record);
+    assert!(!may_be_announced(&site));
 }
 
 #[test]
 fn vip_without_an_eip_stays_new_beside_a_full_list() {
     let mut site = holding(&["10.0.0.1"]);
     site.eips.clear();
-    std::sync::Arc::make_mut(site.services.values_mut().next().unwrap()).record = record(&["10.0.0.1"]);
+    std::sync::Arc::make_mut(site.services.values_mut().next().unwrap()).past.record = record(&["10.0.0.1"]);
     let others: Vec<String> = (0..SpeakerReport::MAX_OWNED).map(|n| format!("fd00::{n:x}")).collect();
     let owned: Vec<_> = others.iter().map(|vip| (vip.as_str(), "eth0")).collect();
     add_speaker(&mut site, "n1", &owned, &[]);
     report(&mut site, "n1").owned_count = 50_000;
-    let record = Record { unannounced: [ip("10.0.0.1")].into(), ..Record::default() };
 
-    let after = Announcers::new(&site).without_announced(record.clone(), &planned(&site).services[0].verdict);
-
-    assert_eq!(after, record);
+    assert!(!may_be_announced(&site));
 }
 
 #[test]
@@ -48,9 +42,6 @@ fn bgp_vip_that_a_truncated_report_may_omit_is_no_longer_new() {
     the_eip(&mut site).announcement = ironlb_model::Announcement::Bgp;
     advertise(&mut site, "n1", &["10.0.0.2"], &["leaf"]);
     report(&mut site, "n1").bgp.advertised_count = 5000;
-    let record = Record { unannounced: [ip("10.0.0.1")].into(), ..Record::default() };
 
-    let record = Announcers::new(&site).without_announced(record, &planned(&site).services[0].verdict);
-
-    assert!(record.unannounced.is_empty());
+    assert!(may_be_announced(&site));
 }

@@ -46,9 +46,9 @@ fn no_new_service_gets_a_claimed_address(
             let mut eips = snapshot.eips.values().filter(|eip| eip.spans(*address));
             let enforces =
                 eips.clone().count() > 0 && eips.all(|eip| eip.conflict_detection == ConflictDetection::Enforce);
-            let had_it = service.record.allocated().any(|recorded| recorded == *address)
+            let had_it = service.past.record.allocated().any(|recorded| recorded == *address)
                 || service.addresses().any(|held| held == *address);
-            let mut own = service.addresses().chain(service.record.all());
+            let mut own = service.addresses().chain(service.past.record.all());
             let takes_over = service.requested.contains(address) && own.all(|one| one.is_ipv4() != address.is_ipv4());
             if enforces && !had_it && !takes_over && overlay.conflicts.contains_key(address) {
                 return Err(format!("{} got {address}, which a host outside the cluster claims", service.id));
@@ -85,7 +85,7 @@ fn is_requested_move(snapshot: &Snapshot, service: &Service, old: IpAddr, new: &
 fn claim_can_leave_quota_for_a_move_that_a_user_requests() {
     let eips = [two(ConflictDetection::Enforce).quota(1), eip("b", "10.0.0.5-10.0.0.6")];
     let older = service("n/a").requested(&["10.0.0.1"]).holds(&["10.0.0.6"]);
-    let holder = || service("n/b").created(1).holds(&["10.0.0.5"]).with(|s| s.record = record(&["10.0.0.5"]));
+    let holder = || service("n/b").created(1).holds(&["10.0.0.5"]).with(|s| s.past.record = record(&["10.0.0.5"]));
     let overlay = claimed(&["10.0.0.1"]);
     for mover in [holder().requested(&["10.0.0.2"]), holder().eip("a")] {
         let snapshot = snapshot(&eips, &[older.clone(), mover]);

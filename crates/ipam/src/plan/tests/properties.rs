@@ -5,16 +5,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    ADDRESS_ASSIGNED, AddressRange, Eip, IngressAddress, IpFamily, OptIn, Pool, Reservation, Reservee, Service,
-    ServiceId, Snapshot, WallTime,
+    AddressRange, Eip, IngressAddress, IpFamily, OptIn, Pool, Reason, Reservation, Reservee, Service, ServiceId,
+    Snapshot, WallTime,
 };
 use proptest::prelude::*;
 use proptest::test_runner::Config;
 
-use crate::Plan;
 use crate::cause::RefusalCause;
 use crate::sharing::Clash;
 use crate::testing::*;
+use crate::{Plan, ServiceVerdict};
 
 /// The real planner, or a broken one.
 type Planner = fn(&Snapshot) -> Plan;
@@ -164,7 +164,7 @@ fn unmoved(before: &Snapshot, after: &BTreeMap<ServiceId, BTreeSet<IpAddr>>, wha
 }
 
 fn was_assigned_alone(service: &Service) -> bool {
-    service.condition(ADDRESS_ASSIGNED).is_some_and(|c| c.reason == "Assigned")
+    service.past.trusted.was_first_holder
 }
 
 /// 6. Disabling, shrinking, re-prioritizing or re-binding an Eip moves no Service.
@@ -273,7 +273,7 @@ fn reserved_address_goes_to_its_service(planner: Planner, snapshot: &Snapshot) -
     let taken: BTreeSet<IpAddr> = snapshot.services.values().flat_map(|s| s.addresses().collect::<Vec<_>>()).collect();
     for service in snapshot.services.values().filter(|s| ours(snapshot, s)) {
         let asks =
-            !service.requested.is_empty() || service.wanted_eip.is_some() || !service.record.addresses.is_empty();
+            !service.requested.is_empty() || service.wanted_eip.is_some() || !service.past.record.addresses.is_empty();
         if asks || !service.ingress.is_empty() {
             continue;
         }
@@ -325,7 +325,7 @@ fn quotas_are_kept(planner: Planner, snapshot: &Snapshot) -> Result<(), String> 
 fn no_second_address_is_allocated(planner: Planner, snapshot: &Snapshot) -> Result<(), String> {
     for entry in planner(snapshot).services {
         let (service, verdict) = (&entry.service, &entry.verdict);
-        let had = |address| service.has_in_status(address) || service.record.all().any(|old| old == address);
+        let had = |address| service.has_in_status(address) || service.past.record.all().any(|old| old == address);
         for new in verdict.addresses().filter(|address| !had(*address)) {
             let of_family = verdict.addresses().filter(|other| IpFamily::of(*other) == IpFamily::of(new));
             check(of_family.count() == 1, || format!("{} got {new} as a second address", service.id))?;
@@ -347,12 +347,26 @@ fn each_vip_is_recorded(planner: Planner, snapshot: &Snapshot) -> Result<(), Str
     Ok(())
 }
 
+/// 14. The stored reason proves only facts that hold, whichever cause it shows first.
+fn stored_facts_are_true(planner: Planner, snapshot: &Snapshot) -> Result<(), String> {
+    let plan = planner(snapshot);
+    let after = after_plan(snapshot, &plan);
+    for ServiceVerdict { service, verdict } in plan.services.iter().filter(|entry| entry.verdict.ours.is_ok()) {
+        let facts = &after.services[&service.id].past.trusted;
+        let has_joined = verdict.vips.iter().any(|vip| vip.shared_with.is_some());
+        let is_outside = verdict.notes.iter().any(|note| note.reason() == Reason::AddressNotInEip);
+        let is_false = (facts.was_first_holder && has_joined) || (facts.was_in_eip && is_outside);
+        check(!is_false, || format!("{} stores {facts:?} for {verdict:?}", service.id))?;
+    }
+    Ok(())
+}
+
 proptest! {
     #![proptest_config(Config { cases: 512, failure_persistence: None, ..Config::default() })]
 
     #[test]
     fn every_plan_keeps_the_rules(snapshot in any_snapshot()) {
-        let properties: [Property; 13] = [
+        let properties: [Property; 14] = [
             order_of_values_does_not_matter,
             sharing_follows_the_rules,
             new_addresses_are_in_an_eip,
@@ -366,6 +380,7 @@ proptest! {
             quotas_are_kept,
             no_second_address_is_allocated,
             each_vip_is_recorded,
+            stored_facts_are_true,
         ];
         for (n, property) in properties.into_iter().enumerate() {
             prop_assert_eq!(property(real_planner, &snapshot), Ok(()), "property {} of the list", n);

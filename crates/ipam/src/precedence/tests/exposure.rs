@@ -56,8 +56,8 @@ fn closed_family_is_mentioned_only_if_the_service_asks_for_it() {
 #[test]
 fn closed_family_keeps_held_adopted_and_restored_addresses() {
     let dual = |id| only_v4_clients(service(id).dual(RequireDualStack));
-    let restored = |id| dual(id).with(|s| s.record = record(&[V4, V6]));
-    let inherited = dual("n/s").with(|s| s.record.inherited = ips(&[V4, V6]));
+    let restored = |id| dual(id).with(|s| s.past.record = record(&[V4, V6]));
+    let inherited = dual("n/s").with(|s| s.past.record.inherited = ips(&[V4, V6]));
 
     for (name, services) in [
         ("held", vec![restored("n/s").holds(&[V4, V6])]),
@@ -130,7 +130,7 @@ fn eip_for_other_namespaces_refuses_new_requests_by_default() {
         ("opted in to OpenELB", payments(), service("n/s"), V4),
         ("request of OpenELB", payments(), of_openelb, V4),
         ("reservation", payments().reserve(V4, for_service("n/s")), plain("n/s"), V4),
-        ("restore", payments(), plain("n/s").with(|s| s.record = record(&[V4])), V4),
+        ("restore", payments(), plain("n/s").with(|s| s.past.record = record(&[V4])), V4),
     ] {
         let eips = [eip];
         assert_eq!(given(&eips, asking.clone().eip("payments")), want, "{name}, by name");
@@ -159,8 +159,13 @@ fn ranges_only_in_the_annotation_prevent_each_new_address_and_take_none_away() {
         ("reservation", pool().reserve(V4, for_service("n/s")), annotated(), &[]),
         ("sharing key", pool(), annotated().key("k"), &[]),
         ("held or adopted", pool(), annotated().holds(&[V4]), &[V4]),
-        ("cleared by the former load balancer", pool(), annotated().with(|s| s.record.inherited = ips(&[V4])), &[V4]),
-        ("restored", pool(), annotated().with(|s| s.record = record(&[V4])), &[V4]),
+        (
+            "cleared by the former load balancer",
+            pool(),
+            annotated().with(|s| s.past.record.inherited = ips(&[V4])),
+            &[V4],
+        ),
+        ("restored", pool(), annotated().with(|s| s.past.record = record(&[V4])), &[V4]),
     ] {
         let plan = planned(&snapshot(&[eip], &[sharer.clone(), one]));
 

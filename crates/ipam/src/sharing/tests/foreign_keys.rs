@@ -53,7 +53,7 @@ fn request_record_reservation_and_own_key_still_join_any_address() {
 
     for (name, public, second) in [
         ("request", public.clone(), newcomer().requested(&[PUBLIC])),
-        ("record", public.clone(), newcomer().with(|s| s.record = record(&[PUBLIC]))),
+        ("record", public.clone(), newcomer().with(|s| s.past.record = record(&[PUBLIC]))),
         ("reservation", reserving, newcomer()),
         ("ironlb's key", public, newcomer().key("k")),
     ] {
@@ -66,7 +66,7 @@ fn request_record_reservation_and_own_key_still_join_any_address() {
 #[test]
 fn recorded_address_is_joined_however_many_addresses_the_key_has() {
     let others = (1..=20).map(|n| service(&format!("n/other{n}")).foreign_key("k").holds(&[&format!("10.0.0.{n}")]));
-    let restored = newcomer().with(|s| s.record = record(&["10.0.0.20"]));
+    let restored = newcomer().with(|s| s.past.record = record(&["10.0.0.20"]));
 
     let plan = planned(&snapshot(&[eip("lan", "10.0.0.0/24")], &Vec::from_iter(others.chain([restored]))));
 

@@ -231,7 +231,7 @@ impl Simulation {
         let mut view = self.view.clone();
         for service in view.services.values_mut().map(Arc::make_mut) {
             match self.rules {
-                Rules::NothingRemembered if service.ingress.is_empty() => service.record.addresses.clear(),
+                Rules::NothingRemembered if service.ingress.is_empty() => service.past.record.addresses.clear(),
                 Rules::OnlyWithAnEip if service.opt_in == OptIn::OpenElb && view.eips.is_empty() => {
                     service.opt_in = OptIn::Other
                 }
@@ -421,7 +421,7 @@ impl Simulation {
         let Some(before) = self.services.get(id).cloned() else { return };
         let held: Vec<IpAddr> = before.addresses().collect();
         let mut after = (*before).clone();
-        (after.ingress, after.conditions, after.assigned_at) = Default::default();
+        (after.ingress, after.past.trusted) = Default::default();
         if after == *before {
             return;
         }
@@ -433,7 +433,7 @@ impl Simulation {
                 && self.eips.values().all(|e| !e.disabled)
                 && others().all(|o| {
                     !o.requested.contains(a)
-                        && !o.record.allocated().any(|recorded| recorded == *a)
+                        && !o.past.record.allocated().any(|recorded| recorded == *a)
                         && o.addresses().all(|held| held != *a)
                 })
         };
@@ -442,7 +442,7 @@ impl Simulation {
             && !held.is_empty()
             && !before.deleting
             && !requests_another
-            && before.record.allocated().eq(held.iter().copied())
+            && before.past.record.allocated().eq(held.iter().copied())
             && held.iter().all(is_clear)
         {
             self.lost.insert(id.clone(), held);
@@ -489,7 +489,7 @@ impl Simulation {
         let mut held: BTreeMap<IpAddr, BTreeSet<ServiceId>> = BTreeMap::new();
         for service in self.services.values() {
             let is_ours = service.opt_in == OptIn::OpenElb && !service.deleting;
-            let status = service.condition(ADDRESS_ASSIGNED).map(|c| c.status);
+            let status = service.shown_condition(ADDRESS_ASSIGNED).map(|c| c.status);
             let want = if !is_ours {
                 None
             } else if service.ingress.is_empty() {
@@ -506,10 +506,10 @@ impl Simulation {
             // deselected it.
             let may_stay = vips.is_empty() && (is_ours || self.statusless.contains(&service.id));
             // One of several addresses stays recorded while the Service shows why it waits for that address.
-            let waits = service.condition(ADDRESS_ASSIGNED).is_some_and(|shown| shown.reason != "Assigned");
-            let recorded = service.record.allocated().take(if waits { vips.len() } else { usize::MAX });
+            let waits = service.shown_condition(ADDRESS_ASSIGNED).is_some_and(|shown| shown.reason != "Assigned");
+            let recorded = service.past.record.allocated().take(if waits { vips.len() } else { usize::MAX });
             if !may_stay && !recorded.eq(vips.iter().copied()) {
-                return Err(format!("{} holds {vips:?} and remembers {:?}", service.id, service.record.addresses));
+                return Err(format!("{} holds {vips:?} and remembers {:?}", service.id, service.past.record.addresses));
             }
             for address in vips {
                 held.entry(address).or_default().insert(service.id.clone());

@@ -71,10 +71,10 @@ pub(super) fn not_found() -> Vec<Row> {
 
 pub(super) fn awaited() -> Vec<Row> {
     const GIVE_UP: &str = "give the address up with `kubectl -n n annotate service s ironlb.io/allocation-`";
-    let give_up = |c: &mut Cluster| c.set(|s| s.record = record(&[]));
-    let half = dual().holds(&["fd00::2"]).with(|s| s.record = record(&["10.0.1.3", "fd00::2"]));
+    let give_up = |c: &mut Cluster| c.set(|s| s.past.record = record(&[]));
+    let half = dual().holds(&["fd00::2"]).with(|s| s.past.record = record(&["10.0.1.3", "fd00::2"]));
     vec![
-        row("restored", cluster(&[pool("a", A)], &[s().with(|s| s.record = record(&["10.0.1.3"]))]))
+        row("restored", cluster(&[pool("a", A)], &[s().with(|s| s.past.record = record(&["10.0.1.3"]))]))
             .fix("create the Eip", |c| c.create_eip(pool("b", B)), &["10.0.1.3"])
             .fix(GIVE_UP, give_up, &["10.0.0.1"]),
         row("a live IPv6 address", cluster(&[pool("a", "10.0.0.1, fd00::1-fd00::2")], &[half]))
@@ -108,7 +108,7 @@ pub(super) fn disabled() -> Vec<Row> {
         row("requested", cluster(&eips, &[s().requested(&["10.0.0.2"])]))
             .fix("set it to false", enable, &["10.0.0.2"])
             .fix(UNREQUEST_AND_NAME, unrequest_and_name, &["10.0.1.1"]),
-        row("restored", cluster(&eips, &[s().with(|s| s.record = record(&["10.0.0.3"]))]))
+        row("restored", cluster(&eips, &[s().with(|s| s.past.record = record(&["10.0.0.3"]))]))
             .fix("set it to false", enable, &["10.0.0.3"])
             .fix(NAME_ANOTHER, |c| c.name("b"), &["10.0.1.1"]),
         row("a move", moving_to(off())).fix("set it to false", enable, &["10.0.0.1"]).fix(

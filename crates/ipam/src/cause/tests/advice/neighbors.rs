@@ -207,7 +207,7 @@ fn migrate(cluster: &mut Cluster) {
 }
 
 fn clear_status(cluster: &mut Cluster) {
-    cluster.edit("n/s", |s| s.holds(&[]).with(|s| s.record = record(&[])));
+    cluster.edit("n/s", |s| s.holds(&[]).with(|s| s.past.record = record(&[])));
 }
 
 pub(super) fn held_by_other() -> Vec<Row> {
@@ -286,7 +286,7 @@ pub(super) fn openelb_after_take_over() -> Vec<Row> {
 
 pub(super) fn status_contended() -> Vec<Row> {
     let cleared = |by: Option<&str>| {
-        let service = with_reason(s(), "Assigned", 0).with(|s| s.record = record(&["10.0.0.3"]));
+        let service = with_reason(s(), "Assigned", 0).with(|s| s.past.record = record(&["10.0.0.3"]));
         let contended = (s().id, by.map(str::to_owned));
         unplanned(&[pool("a", A)], &[service]).then(|c| c.overlay.contended.extend([contended]))
     };

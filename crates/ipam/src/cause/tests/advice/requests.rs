@@ -283,7 +283,7 @@ pub(super) fn external_ip_with_ranges() -> Vec<Row> {
 fn release(cluster: &mut Cluster, address: &str) {
     cluster.set(|s| {
         s.ingress.retain(|entry| *entry != IngressAddress::Ip(ip(address)));
-        s.record = record(&[]);
+        s.past.record = record(&[]);
     });
 }
 

@@ -64,7 +64,7 @@ fn choosing_again(snapshot: &Snapshot) -> Plan {
         snapshot.services.values().flat_map(|s| s.addresses().collect::<Vec<_>>()).filter(IpAddr::is_ipv4).max();
     for service in changed.services.values_mut() {
         let service = Arc::make_mut(service);
-        (service.ingress, service.record.addresses) = Default::default();
+        (service.ingress, service.past.record.addresses) = Default::default();
     }
     if let Some(highest) = highest {
         let blocker = service("zz/blocker").with(|s| {
@@ -90,7 +90,7 @@ fn choosing_the_eip_again(snapshot: &Snapshot) -> Plan {
             snapshot.eips.values().any(|e| gives(&e))
         };
         service.ingress.retain(|entry| matches!(entry, IngressAddress::Ip(a) if is_offered(a)));
-        service.record.addresses.clear();
+        service.past.record.addresses.clear();
     }
     with_services_of(snapshot, real_planner(&changed))
 }
@@ -148,6 +148,15 @@ fn adding_addresses(snapshot: &Snapshot, count: u8) -> Plan {
     plan
 }
 
+/// Shows an ignored request before each other problem.
+fn with_another_order_of_notes(snapshot: &Snapshot) -> Plan {
+    let mut plan = planned(snapshot);
+    for entry in &mut plan.services {
+        entry.verdict.notes.insert(0, RefusalCause::CalicoRequest { address: ip("10.0.9.9") });
+    }
+    plan
+}
+
 #[test]
 fn each_property_finds_a_broken_planner() {
     assert!(finds_broken(order_of_values_does_not_matter, by_address_in_memory), "1");
@@ -163,4 +172,5 @@ fn each_property_finds_a_broken_planner() {
     assert!(finds_broken(quotas_are_kept, without_quotas), "11");
     assert!(finds_broken(no_second_address_is_allocated, |snapshot| adding_addresses(snapshot, 1)), "12");
     assert!(finds_broken(each_vip_is_recorded, |snapshot| adding_addresses(snapshot, 8)), "13");
+    assert!(finds_broken(stored_facts_are_true, with_another_order_of_notes), "14");
 }
