@@ -35,9 +35,11 @@ pub(crate) enum Kind {
     Hidden,
     /// Requests addresses that another host uses.
     Withheld,
+    /// Comes from a backup, with addresses that another host uses.
+    Restored,
 }
 
-const SERVICES: [(&str, Protocol, Kind); 9] = [
+const SERVICES: [(&str, Protocol, Kind); 10] = [
     ("layer2", Protocol::Layer2, Kind::Cluster),
     ("layer2-local", Protocol::Layer2, Kind::Local),
     ("layer2-hidden", Protocol::Layer2, Kind::Hidden),
@@ -47,6 +49,7 @@ const SERVICES: [(&str, Protocol, Kind); 9] = [
     ("bgp-local", Protocol::Bgp, Kind::Local),
     ("bgp-hidden", Protocol::Bgp, Kind::Hidden),
     ("withheld", Protocol::Both, Kind::Withheld),
+    ("restored", Protocol::Both, Kind::Restored),
 ];
 
 #[derive(Debug)]
@@ -74,7 +77,7 @@ impl Kind {
         match self {
             Self::Cluster | Self::Local | Self::Shared(_) => None,
             Self::Hidden => Some("AddressHidden"),
-            Self::Withheld => Some("AddressConflict"),
+            Self::Withheld | Self::Restored => Some("AddressConflict"),
         }
     }
 }
@@ -95,7 +98,7 @@ pub(crate) async fn create(ns: &TestNamespace<'_>) -> Result<Vec<Service>> {
     pod_on_every_node(ns).await?;
     change_other_host(ns, "add").await?;
 
-    let [used_v4, used_v6] = used_addresses(ns);
+    let used = used_addresses(ns).as_flattened().join(", ");
     for (protocol, mut spec) in [
         (Protocol::Layer2, json!({"address": format!("{}, fd00::91-fd00::99", ns.range(9)), "protocol": "layer2"})),
         (
@@ -104,7 +107,7 @@ pub(crate) async fn create(ns: &TestNamespace<'_>) -> Result<Vec<Service>> {
         ),
         (
             Protocol::Both,
-            json!({"address": format!("{used_v4}, {used_v6}"), "protocol": "layer2", "bgp": {"enabled": true}}),
+            json!({"address": used, "protocol": "layer2", "bgp": {"enabled": true}}),
         ),
     ] {
         spec["announcedServiceSelectors"] =
@@ -153,24 +156,30 @@ fn manifest(ns: &TestNamespace<'_>, name: &str, protocol: Protocol, kind: Kind) 
         "type": "LoadBalancer", "ipFamilyPolicy": "RequireDualStack", "selector": {"app": "web"},
         "ports": [port("TCP"), port("UDP")],
     });
+    let [requested, restored] = used_addresses(ns);
     match kind {
         Kind::Cluster => (),
         Kind::Local => spec["externalTrafficPolicy"] = json!("Local"),
         Kind::Shared(_) => metadata["annotations"][annotation::SHARING_KEY] = json!("shared"),
         Kind::Hidden => metadata["labels"] = json!({HIDDEN: "true"}),
-        Kind::Withheld => metadata["annotations"][annotation::ADDRESSES] = json!(used_addresses(ns).join(",")),
+        Kind::Withheld => metadata["annotations"][annotation::ADDRESSES] = json!(requested.join(",")),
+        Kind::Restored => {
+            let addresses = restored.map(|ip| json!({"ip": ip, "requestedEip": protocol.eip()}));
+            metadata["annotations"][annotation::ALLOCATION] = json!({"addresses": addresses}).to_string().into();
+        }
     }
     json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}).to_string()
 }
 
-fn used_addresses(ns: &TestNamespace<'_>) -> [String; 2] {
-    [ns.vip(10).to_string(), "fd00::101".to_owned()]
+/// The addresses of [`Kind::Withheld`], and those of [`Kind::Restored`].
+fn used_addresses(ns: &TestNamespace<'_>) -> [[String; 2]; 2] {
+    [[ns.vip(10).to_string(), "fd00::101".to_owned()], [ns.vip(11).to_string(), "fd00::102".to_owned()]]
 }
 
 /// Runs `ip address ACTION` for the withheld addresses, on a host outside the cluster.
 async fn change_other_host(ns: &TestNamespace<'_>, action: &str) -> Result<()> {
-    for address in used_addresses(ns) {
-        ns.cluster().site.netns(ASKER).exec(&["ip", "address", action, &address, "dev", NIC]).await?;
+    for address in used_addresses(ns).as_flattened() {
+        ns.cluster().site.netns(ASKER).exec(&["ip", "address", action, address, "dev", NIC]).await?;
     }
     Ok(())
 }
