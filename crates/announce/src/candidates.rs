@@ -301,7 +301,7 @@ fn list_candidates<'a>(
             is_working: rank.is_working() && health.is_none_or(|health| health.carrier == Carrier::Up),
             is_down,
             is_unhealthy: health.is_some(),
-            faults: if is_own { view.faults.clone() } else { report.map(|one| one.faults.clone()).unwrap_or_default() },
+            faults: if is_own { view.faults.clone() } else { report.map_or_default(|one| one.faults.clone()) },
             forwards: if is_own { Some(&view.forwards) } else { report.map(|report| &report.forwards) },
             report,
             restarting: memory.restarts.nodes.get(name).cloned(),

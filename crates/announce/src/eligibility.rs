@@ -97,7 +97,7 @@ impl<'a> Judge<'a> {
     pub(crate) fn find_own_interfaces(&mut self) -> Vec<(IpAddr, InterfaceName)> {
         let Self { snapshot, view, candidates, .. } = *self;
         let Some(node) = candidates.own_node() else { return Vec::new() };
-        let wired = snapshot.speakers.get(&view.node).map(|report| wired_nics(report, view)).unwrap_or_default();
+        let wired = snapshot.speakers.get(&view.node).map_or_default(|report| wired_nics(report, view));
 
         let mut interfaces = Vec::new();
         for eip in snapshot.eips.values().filter(|eip| eip.in_layer2()) {

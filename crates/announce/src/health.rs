@@ -48,7 +48,7 @@ impl<'a> NodeHealth<'a> {
     }
 
     fn carrier(&self, node: &NodeName) -> Carrier {
-        self.view.unhealthy.get(node).map(|health| health.carrier).unwrap_or_default()
+        self.view.unhealthy.get(node).map_or_default(|health| health.carrier)
     }
 
     fn is_cut_off(&self, node: &NodeName) -> bool {

@@ -71,7 +71,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
 /// them while a vip has the settings of that Eip.
 #[must_use]
 pub fn can_reach_targets(snapshot: &FullSnapshot, last: Option<&Step>) -> BTreeSet<IpAddr> {
-    let mut targets = last.map(|step| step.targets_of_vips.clone()).unwrap_or_default();
+    let mut targets = last.map_or_default(|step| step.targets_of_vips.clone());
     targets.extend(snapshot.eips.values().filter_map(|eip| can_reach_target(eip)));
     targets
 }

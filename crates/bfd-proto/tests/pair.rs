@@ -1,5 +1,6 @@
 //! Two sessions with a virtual clock, and a line between them that loses and delays packets.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::num::NonZeroU8;
 use std::time::Duration;
@@ -71,10 +72,7 @@ impl Pair {
                     // An end in AdminDown drops all packets. A restarted end drops packets that still have its old
                     // discriminator.
                     Output::Dropped(reason) => {
-                        assert!(
-                            matches!(reason, DropReason::AdminDown | DropReason::UnknownDiscriminator),
-                            "{reason:?}"
-                        );
+                        assert_matches!(reason, DropReason::AdminDown | DropReason::UnknownDiscriminator, "{reason:?}");
                     }
                 }
             }

@@ -119,11 +119,11 @@ fn table(rows: &[AddressRow]) -> Screen {
         let cells = [
             row.address.to_string(),
             named(row.services.iter()),
-            row.eip.as_ref().map(ToString::to_string).unwrap_or_default(),
+            row.eip.as_ref().map_or_default(ToString::to_string),
             row.protocol.clone().unwrap_or_default(),
             // A condition names no nodes for BGP.
             if is_usual && nodes(row).is_empty() { "one or more".to_owned() } else { nodes(row) },
-            since.map(|since| api_time(since).0.to_string()).unwrap_or_default(),
+            since.map_or_default(|since| api_time(since).0.to_string()),
             named(reasons),
         ];
         table.row(if is_fine { Tone::Plain } else { Tone::Bad }, cells);

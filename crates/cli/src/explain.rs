@@ -130,7 +130,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let pages: Vec<Page<'_>> = explanations.iter().map(page).collect();
     let text = || match (pages.as_slice(), &query) {
         ([_, _, ..], Query::Address(address)) => shared::render(*address, &pages),
-        (one, _) => one.first().map(text::render).unwrap_or_default(),
+        (one, _) => one.first().map_or_default(text::render),
     };
     Ok(args.output.print(text, || json::render(&pages))?)
 }

@@ -101,7 +101,7 @@ fn session_details(session: Session<'_>, now: Timestamp) -> SessionDetails {
         source: attempted.or_else(|| without_port(session.reported.local_address.as_deref()?)),
         router: session.reported.remote_address.as_deref().and_then(without_port),
         why_down: session.why_down(),
-        error: session.reported.last_error_code.as_deref().map(SessionError::from_code).unwrap_or_default(),
+        error: session.reported.last_error_code.as_deref().map_or_default(SessionError::from_code),
         why_bfd_is_down: session.why_bfd_is_down(),
         recent_end: session.recent_end(now),
         has_bfd: session.reported.bfd.is_some(),

@@ -377,7 +377,7 @@ fn describe_bgp(snapshot: &Snapshot) -> Lines {
             Some(problem) => (Tone::Bad, problem.reason.to_string()),
             None => (Tone::Plain, String::new()),
         };
-        let neighbor = peer.peering.as_ref().map(|peering| peering.neighbor.to_string()).unwrap_or_default();
+        let neighbor = peer.peering.as_ref().map_or_default(|peering| peering.neighbor.to_string());
         table.row(tone, [peer.name.clone(), neighbor, format!("{established}/{count}"), problem]);
     }
     lines.extend(table.lines());

@@ -136,7 +136,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection, anno
         // An Event has one cause with its fixes. If one family gets its address, the cause of the other is next.
         let gets_address = verdict.vips.iter().any(|vip| vip.is_new && !vip.is_restored);
         if let Some(cause) = verdict.unmet.iter().find(|cause| gets_address || is_news(cause)) {
-            let advice = verdict.advice.as_ref().map(|advice| format!("; {advice}")).unwrap_or_default();
+            let advice = verdict.advice.as_ref().map_or_default(|advice| format!("; {advice}"));
             // This constructor escapes the text of a tenant, and cuts a long message.
             let refusal = condition(ADDRESS_ASSIGNED, ConditionStatus::False, "", cause.message(service) + &advice);
             events.push(event(service, EventType::Warning, cause.reason(), refusal.message));

@@ -156,7 +156,7 @@ impl ControllerMetrics {
     fn overview(&self) -> Arc<Overview> {
         // The leader must not wait for the lock while the overview is computed.
         let lazy = self.counts().overview.clone();
-        lazy.map(|lazy| Arc::clone(LazyLock::force(&lazy))).unwrap_or_default()
+        lazy.map_or_default(|lazy| Arc::clone(LazyLock::force(&lazy)))
     }
 
     fn counts(&self) -> MutexGuard<'_, Counts> {

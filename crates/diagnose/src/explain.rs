@@ -157,7 +157,7 @@ fn vip_report(
         others: holders.filter(|other| other.id != service.id).map(|other| other.id.clone()).collect(),
         taken: answering.iter().filter_map(|(node, _)| Some((node.clone(), taken(node)?))).collect(),
         silent: silent::nodes(snapshot, vip, service, announcers),
-        preferred: announcers.causes.eip(vip).map(|eip| preferred_nodes(snapshot, eip)).unwrap_or_default(),
+        preferred: announcers.causes.eip(vip).map_or_default(|eip| preferred_nodes(snapshot, eip)),
         answering,
         advertising: announcers.advertising(vip),
         withheld: announcers.withheld(vip.address),

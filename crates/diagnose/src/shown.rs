@@ -25,7 +25,7 @@ pub(crate) fn announcement(service: &Service, address: IpAddr) -> &str {
 /// The nodes that answer for this address in Layer 2.
 pub(crate) fn owners(service: &Service, address: IpAddr) -> Vec<NodeName> {
     let words: Vec<&str> = announcement(service, address).split(' ').collect();
-    let owners = words.windows(4).filter_map(|words| match words {
+    let owners = words.array_windows().filter_map(|words| match words {
         [before, node, "answers", "on"] if before.ends_with("node") => Some(NodeName::from(*node)),
         _ => None,
     });

@@ -209,7 +209,7 @@ impl Draft<'_> {
 
         self.apply_sharing_rules(view);
         if service.requested_unreadable.is_some() {
-            let problem = service.details.as_ref().map(|all| all.unreadable_because.clone()).unwrap_or_default();
+            let problem = service.details.as_ref().map_or_default(|all| all.unreadable_because.clone());
             self.refuse(RefusalCause::RequestUnreadable { problem }, view);
             return;
         }

@@ -89,8 +89,7 @@ pub async fn read_cluster(
         nodes: objects_or_missing(nodes, Part::Nodes, &mut missing, &mut issues),
         speakers: objects_or_missing(speakers, Part::Speakers, &mut missing, &mut issues),
         endpoints: ok_or_missing(endpoints, Part::Endpoints, &mut missing)
-            .map(|store| store.view().merged())
-            .unwrap_or_default(),
+            .map_or_default(|store| store.view().merged()),
         ..Snapshot::default()
     };
 

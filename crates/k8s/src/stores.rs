@@ -375,7 +375,7 @@ impl Stores {
             speakers: reports.objects(),
             bgp_confs: self.bgp_confs.objects(),
             bgp_peers: self.bgp_peers.objects(),
-            policies: self.references.as_ref().map(|references| references.policies()).unwrap_or_default(),
+            policies: self.references.as_ref().map_or_default(|references| references.policies()),
             issues: self.issues(),
         })
     }
@@ -431,7 +431,7 @@ impl Stores {
             self.speakers.issues(),
             self.bgp_confs.issues(),
             self.bgp_peers.issues(),
-            self.references.as_ref().map(|references| references.issues()).unwrap_or_default(),
+            self.references.as_ref().map_or_default(|references| references.issues()),
         ]
         .concat();
         issues.sort_unstable();

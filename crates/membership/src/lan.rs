@@ -531,7 +531,7 @@ impl Lan {
     /// The answer check covers the vips of the previous speaker in the hash ring (rule 10).
     fn choose_tested_vips(&mut self) {
         let tested = if self.link.is_up { self.members.tested() } else { None };
-        let vips = tested.map(|owner| self.owners.owned_by(owner.node())).unwrap_or_default();
+        let vips = tested.map_or_default(|owner| self.owners.owned_by(owner.node()));
         self.answer_check.set_vips(vips, &mut self.prober);
     }
 

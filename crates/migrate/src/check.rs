@@ -197,7 +197,7 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
     let mut rows = Vec::new();
     for (id, before) in &record.0 {
         let service = snapshot.services.get(id);
-        let after: BTreeSet<IpAddr> = service.map(|service| service.addresses().collect()).unwrap_or_default();
+        let after: BTreeSet<IpAddr> = service.map_or_default(|service| service.addresses().collect());
         // `None` if ironlb does not serve one of the addresses.
         let served: Option<Vec<_>> = before.iter().map(|address| states.get(&(id, *address)).copied()).collect();
         let is_hidden = served.iter().flatten().any(|state| state.announced.1 == Reason::AddressHidden);

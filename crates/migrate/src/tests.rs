@@ -4,6 +4,8 @@ mod check;
 mod files;
 mod installation;
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use crate::convert::{Converted, convert};
@@ -621,7 +623,7 @@ fn a_preference_of_zero_gets_a_note() {
 fn an_unknown_peer_of_an_advertisement_gets_a_note() {
     let converted = of_lines(&[POOL, PEER, "BGPAdvertisement b {peers: [r, typo]}"]);
     let notes = converted.notes.iter().map(ToString::to_string).filter(|note| note.contains("there is no peer"));
-    assert!(matches!(&notes.collect::<Vec<_>>()[..], [note] if note.ends_with("typo")), "{:#?}", converted.notes);
+    assert_matches!(&notes.collect::<Vec<_>>()[..], [note] if note.ends_with("typo"), "{:#?}", converted.notes);
 }
 
 #[test]

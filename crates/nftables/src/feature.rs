@@ -429,8 +429,8 @@ fn hop_rules(family: IpFamily, hop: &Hop) -> Vec<Rule> {
 
 /// Different hops have different names, which `nft` accepts without quotes.
 fn chain_name(Hop { interface, next, last, nodes, resets }: &Hop) -> String {
-    let next = next.map(|node| format!("-next-{node}")).unwrap_or_default();
-    let last = last.map(|node| format!("-last-{node}")).unwrap_or_default();
+    let next = next.map_or_default(|node| format!("-next-{node}"));
+    let last = last.map_or_default(|node| format!("-last-{node}"));
     let reset = if *resets { "-reset" } else { "" };
     format!("ring-of-{nodes}-on-{interface}{next}{last}{reset}").replace(':', "_")
 }

@@ -226,7 +226,7 @@ impl Set {
 
     /// Adds the elements that `old` lacks.
     fn add_elements(&self, old: Option<&Self>, table: &str, name: &str, send: &mut impl FnMut(Message)) {
-        let old_elements = old.map(|old| old.elements.as_slice()).unwrap_or_default();
+        let old_elements = old.map_or_default(|old| old.elements.as_slice());
         for chunk in self.difference(old_elements).chunks(ELEMENTS_IN_MESSAGE) {
             let elements =
                 chunk.iter().map(|(index, Element { key, value })| self.encode_element(*index, key, value.as_ref()));

@@ -10,7 +10,6 @@
 //! enough: the file is for a restart without the API server, and no upgrade happens without one.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io::{self, Write};
 use std::sync::Arc;
 
@@ -173,14 +172,14 @@ struct Summing<'w, W> {
 impl<W: Write> Flavor for Summing<'_, W> {
     type Output = u64;
     type PushError = io::Error;
-    type FinalizeError = Infallible;
+    type FinalizeError = !;
 
     fn try_push(&mut self, byte: u8) -> io::Result<()> {
         self.sum = seeded_fnv(self.sum ^ fnv([]), [byte]);
         self.out.write_all(&[byte])
     }
 
-    fn finalize(self) -> Result<u64, Infallible> {
+    fn finalize(self) -> Result<u64, !> {
         Ok(self.sum)
     }
 }

@@ -75,7 +75,7 @@ impl NodeChecks {
 
     fn check_losses(&mut self, decision: Option<&Decision>) -> bool {
         let nodes = self.losses.refresh_unstable(clock::now());
-        let own_links = decision.map(|decision| decision.report.lossy_links.clone()).unwrap_or_default();
+        let own_links = decision.map_or_default(|decision| decision.report.lossy_links.clone());
         let has_changed = self.warnings.unstable.set(Instability::of(own_links, nodes));
         if has_changed && let Some(Instability::OwnLinks(interfaces)) = self.warnings.unstable.cause() {
             for interface in interfaces {

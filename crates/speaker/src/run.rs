@@ -70,7 +70,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
 
     let mut tasks = JoinSet::new();
     let log_limit = log.limit.clone();
-    tasks.spawn(async { match log_limit.run().await {} });
+    tasks.spawn(async { log_limit.run().await });
     let readiness = Readiness::new("speaking");
     let gate = readiness.gate();
     let mut metrics = Metrics::new(version, commit, Some(&node_name));

@@ -254,7 +254,7 @@ pub async fn serve_https(
     server.tls = Some(current);
     tokio::select! {
         () = server.serve(router, shutdown) => {}
-        never = reader.follow(renewals) => match never {},
+        never = reader.follow(renewals) => never,
     }
 }
 

@@ -109,6 +109,7 @@ where
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::{Arc, Mutex};
 
     use tracing::{debug, info, info_span};
@@ -217,7 +218,7 @@ mod tests {
             let Err(error) = subscriber(LogFormat::Text, wrong, LogLimit::default(), false, std::io::sink) else {
                 panic!("{wrong} was accepted");
             };
-            assert!(matches!(error, LogError::Filter { .. }), "{error}");
+            assert_matches!(error, LogError::Filter { .. }, "{error}");
             assert!(error.to_string().contains(wrong), "{error}");
         }
     }

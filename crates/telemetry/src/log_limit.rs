@@ -4,7 +4,6 @@
 //! has its own budget for each peer. So a flood hides no other message and no other router.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,7 +30,7 @@ type Counts = HashMap<(Identifier, Option<String>), (String, u64)>;
 
 impl LogLimit {
     /// Starts each new period, and logs how many lines the last one has dropped.
-    pub async fn run(self) -> Infallible {
+    pub async fn run(self) -> ! {
         loop {
             tokio::time::sleep(PERIOD).await;
             let counts = std::mem::take(&mut *self.counts());

@@ -1,6 +1,5 @@
 //! The certificate of the metrics port, and the CA of its clients.
 
-use std::convert::Infallible;
 use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -57,7 +56,7 @@ impl TlsReader {
     }
 
     /// Keeps `current` up to date with the files.
-    pub(crate) async fn follow(mut self, current: watch::Sender<Arc<ServerConfig>>) -> Infallible {
+    pub(crate) async fn follow(mut self, current: watch::Sender<Arc<ServerConfig>>) -> ! {
         loop {
             let has_failed = self.certificate.error.is_some() || self.verifier.error.is_some();
             tokio::time::sleep(if has_failed { self.retry } else { RELOAD }).await;

@@ -1,6 +1,7 @@
 //! Tests of the admin server with its users: the kubelet's exec probe, Prometheus, and a second process on the node.
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -54,7 +55,7 @@ async fn fetched(address: SocketAddr, path: &'static str) -> String {
 async fn probes_use_the_unix_socket() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("admin.sock");
-    assert!(matches!(asked(&path, Endpoint::Live).await, Err(ProbeError::Unreachable { .. })));
+    assert_matches!(asked(&path, Endpoint::Live).await, Err(ProbeError::Unreachable { .. }));
 
     let readiness = Readiness::new("watches");
     let (serving, shutdown) = start(AdminServer::bind_unix(&path).unwrap(), &readiness);
@@ -98,7 +99,7 @@ async fn an_abandoned_socket_is_replaced_and_a_used_one_is_not() {
     asked(&path, Endpoint::Live).await.unwrap();
 
     let error = AdminServer::bind_unix(&path).unwrap_err();
-    assert!(matches!(error, BindError::Answered { .. }), "{error}");
+    assert_matches!(error, BindError::Answered { .. }, "{error}");
     asked(&path, Endpoint::Live).await.unwrap();
 
     let file = directory.path().join("file");
@@ -107,7 +108,7 @@ async fn an_abandoned_socket_is_replaced_and_a_used_one_is_not() {
     for path in [file.clone(), missing] {
         let error = AdminServer::bind_unix(&path).unwrap_err();
         assert!(error.to_string().contains(path.to_str().unwrap()), "{error}");
-        assert!(matches!(error, BindError::Unix { .. }), "{error}");
+        assert_matches!(error, BindError::Unix { .. }, "{error}");
     }
     assert_eq!(std::fs::read_to_string(file).unwrap(), "precious");
 }

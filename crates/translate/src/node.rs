@@ -29,8 +29,7 @@ pub fn node(object: &core::Node) -> (Node, Vec<Issue>) {
             .is_some_and(other_load_balancer::runs_service_lb),
         layer2_interface: layer2_interface(object, &mut problems),
         takes: metadata::annotation(meta, annotation::TAKES)
-            .map(|text| text.split(',').filter_map(|part| part.trim().parse().ok()).collect())
-            .unwrap_or_default(),
+            .map_or_default(|text| text.split(',').filter_map(|part| part.trim().parse().ok()).collect()),
         name,
     };
     (read, problems.issues)

@@ -120,8 +120,7 @@ pub fn cilium(
 pub(crate) fn runs_service_lb(arguments: &str) -> bool {
     let arguments: Vec<String> = serde_json::from_str(arguments).unwrap_or_default();
     // k3s writes `--disable=a,b` as two arguments.
-    let is_disabled = arguments.windows(2).any(|pair| {
-        let [flag, values] = pair else { return false };
+    let is_disabled = arguments.array_windows().any(|[flag, values]| {
         ["--disable", "--no-deploy"].contains(&flag.as_str()) && values.split(',').any(|v| v.trim() == "servicelb")
     });
     arguments.first().is_some_and(|command| command == "server") && !is_disabled

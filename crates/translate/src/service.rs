@@ -91,7 +91,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         is_always_announced: is_always_announced(meta, &mut problems),
         has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
         source_ranges: ranges.map(source_ranges),
-        unrestricted_families: ranges.map(unrestricted_families).unwrap_or_default(),
+        unrestricted_families: ranges.map_or_default(unrestricted_families),
         has_ranges_only_in_annotation: annotated_ranges.is_some_and(restricts_clients),
         has_node_ports: spec.ports.iter().flatten().any(|port| port.node_port.is_some_and(|number| number != 0)),
         ports: spec.ports.iter().flatten().filter_map(port).collect(),

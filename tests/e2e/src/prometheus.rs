@@ -4,7 +4,6 @@
 //! targets as they would, and writes them into a file.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -60,7 +59,7 @@ impl Prometheus {
     }
 
     /// Keeps the targets of a ServiceMonitor current.
-    pub async fn follow(&self, client: Client, monitor: &Value) -> Result<Infallible> {
+    pub async fn follow(&self, client: Client, monitor: &Value) -> Result<!> {
         loop {
             self.set_targets(&targets(client.clone(), monitor).await?)?;
             tokio::time::sleep(Duration::from_millis(500)).await;

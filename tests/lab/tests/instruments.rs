@@ -72,7 +72,7 @@ fn serve(node: &'static str, addresses: &[IpAddr]) {
                     let mut request = [0; 1024];
                     // The client may have given up.
                     let _ = stream.read(&mut request);
-                    let client = stream.peer_addr().map(|peer| peer.ip().to_string()).unwrap_or_default();
+                    let client = stream.peer_addr().map_or_default(|peer| peer.ip().to_string());
                     let body = format!("{{\"pod\":\"web-{node}\",\"node\":\"{node}\",\"client\":\"{client}\"}}");
                     let _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
                 });

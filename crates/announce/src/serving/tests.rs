@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use ironlb_model::TrafficPolicy::{Cluster, Local};
@@ -223,7 +224,7 @@ fn the_reason_for_a_local_service_comes_from_the_node_with_its_pod() {
         let report = decide(&site, &view, &Memory::default(), Timestamp::ZERO).report;
         reasons.extend(report.withheld.into_iter().map(|why| (node, why.message)));
     }
-    assert!(matches!(&reasons[..], [(2, message)] if message.contains("port of a bridge")), "{reasons:?}");
+    assert_matches!(&reasons[..], [(2, message)] if message.contains("port of a bridge"), "{reasons:?}");
 }
 
 #[test]
@@ -242,5 +243,5 @@ fn a_last_resort_claims_a_new_vip_only_if_the_common_node_may_not_know_it() {
 
     view.unhealthy.insert(node_name(0), Health { stale_for: std::time::Duration::from_secs(20), ..Health::default() });
     let decided = decide(&site, &view, &Memory::default(), Timestamp::ZERO);
-    assert!(matches!(decided.candidacies[&vip(0)], (_, Candidacy::LastResort { .. })));
+    assert_matches!(decided.candidacies[&vip(0)], (_, Candidacy::LastResort { .. }));
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -34,7 +36,7 @@ fn no_schema_is_nullable_or_has_a_format_kubectl_does_not_know() {
     for (version, path, schema) in schemas() {
         assert_eq!(schema.get("nullable"), None, "{version} {path}");
         let format = schema.get("format").and_then(Value::as_str);
-        assert!(matches!(format, None | Some("int64" | "date-time")), "{version} {path} has format {format:?}");
+        assert_matches!(format, None | Some("int64" | "date-time"), "{version} {path} has format {format:?}");
         assert!(schema.get("type").is_some(), "{version} {path} has no type");
         // In a structural schema, an alternative only restricts values.
         let alternatives = ["anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();

@@ -134,7 +134,7 @@ impl Bench {
 
     /// The times between sent packets, in microseconds.
     fn gaps(&self) -> Vec<u128> {
-        self.sent.windows(2).map(|pair| pair[1].0.since(pair[0].0).as_micros()).collect()
+        self.sent.array_windows().map(|[earlier, later]| later.0.since(earlier.0).as_micros()).collect()
     }
 }
 

@@ -49,7 +49,7 @@ impl Peer {
     /// True if the peer supports graceful restart, and the session is too old for a collision.
     fn may_have_restarted(&self, session: &Fsm) -> bool {
         let can_restart = session.negotiated.as_ref().is_some_and(|agreed| agreed.graceful_restart.is_some());
-        let age = session.established_at.map(|since| self.now.since(since)).unwrap_or_default();
+        let age = session.established_at.map_or_default(|since| self.now.since(since));
         can_restart && age >= COLLISION_WINDOW
     }
 

@@ -28,7 +28,7 @@ impl Listeners {
     }
 
     pub(super) fn listen(&mut self, listener: Option<&Listener>) {
-        let wanted = listener.map(sockets_of).unwrap_or_default();
+        let wanted = listener.map_or_default(sockets_of);
 
         self.sockets.retain(|address, task| {
             let stays = wanted.contains(address);

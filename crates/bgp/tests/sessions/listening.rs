@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ironlb_bgp::{Bgp, Listener, Listening};
 use ironlb_bgp_proto::State;
 
@@ -56,13 +58,13 @@ async fn passive_session_accepts_connections_from_its_peer() {
     // accepted.
     let mut second = ManualPeer::connect(there.0, here.0).await;
     second.send_open(there, here.1).await;
-    assert!(matches!(second.last_notification().await, Some(cease) if cease.to_string().contains("Collision")));
+    assert_matches!(second.last_notification().await, Some(cease) if cease.to_string().contains("Collision"));
 
     drop(end);
     until_session(&bgp, "peer", "to wait again", |session| session.state == State::Active).await;
     let mut third = ManualPeer::connect(there.0, here.0).await;
     third.open(there, here.1).await;
-    assert!(matches!(third.next().await, Some(Message::Update(_))));
+    assert_matches!(third.next().await, Some(Message::Update(_)));
 }
 
 #[tokio::test]

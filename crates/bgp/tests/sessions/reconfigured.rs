@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ironlb_bgp::{Bgp, Session};
 use ironlb_bgp_proto::{HoldTime, State};
 use ironlb_model::{IpFamily, Neighbor};
@@ -28,7 +30,7 @@ async fn change_resets_only_its_own_session() {
     // A setting that is not part of the OPEN changes without a reset.
     to_one.config.own.ipv4 = Some([192, 0, 2, 9].into());
     configure(&to_one);
-    assert!(matches!(end_of_one.next().await, Some(crate::manual_peer::Message::Update(_))));
+    assert_matches!(end_of_one.next().await, Some(crate::manual_peer::Message::Update(_)));
 
     // A change of the OPEN or of the connection resets the session. Each time the routes are advertised again.
     let other_port = |session: &mut Session| session.port += 1;

@@ -171,7 +171,7 @@ pub(super) fn by_nodes(report: &VipReport) -> Vec<String> {
         format!("{vip} announced by node {node}, to BgpPeer{plural} {}", words::list(&peers))
     });
     let taken = report.taken.iter().map(|(node, taken)| {
-        let cause = taken.cause.as_ref().map(|cause| format!(", because {cause}")).unwrap_or_default();
+        let cause = taken.cause.as_ref().map_or_default(|cause| format!(", because {cause}"));
         format!("{vip} announced by node {node} since {}{cause}", api_time(taken.since).0)
     });
 

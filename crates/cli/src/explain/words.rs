@@ -105,7 +105,7 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
 }
 
 fn describe_requested_addresses(service: &Service) -> String {
-    let source = service.request_source.map(|source| source.to_string()).unwrap_or_default();
+    let source = service.request_source.map_or_default(|source| source.to_string());
     if let Some(text) = &service.requested_unreadable {
         format!("{text:?}, which is invalid ({source})")
     } else if !service.requested.is_empty() {

@@ -352,7 +352,7 @@ fn matched_reasons(line: &str) -> BTreeSet<&str> {
         let label = text.trim_end_matches(['=', '!', '~']);
         label != text && (label.ends_with("reason") || label.ends_with("condition"))
     };
-    parts.windows(2).filter(|pair| is_matcher(pair[0])).flat_map(|pair| pair[1].split('|')).collect()
+    parts.array_windows().filter(|[before, _]| is_matcher(before)).flat_map(|[_, names]| names.split('|')).collect()
 }
 
 #[test]

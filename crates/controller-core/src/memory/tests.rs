@@ -114,7 +114,7 @@ fn refused_write_is_retried_with_back_off_and_one_event() {
 
     assert!(waits[0] >= Duration::from_millis(200), "{waits:?}");
     assert!(waits[0] <= Duration::from_millis(300), "{waits:?}");
-    assert!(waits.windows(2).all(|pair| pair[0] <= pair[1]), "{waits:?}");
+    assert!(waits.is_sorted(), "{waits:?}");
     assert_eq!(waits[11], Duration::from_mins(1));
     assert_eq!(events, ["StatusNotWritten"], "one Event for equal messages");
     let (object, retry) = cluster.memory.retries().next().expect("counted");

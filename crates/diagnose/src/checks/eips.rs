@@ -133,7 +133,7 @@ struct SubnetUse {
 fn node_subnets(snapshot: &Snapshot) -> BTreeMap<Prefix, SubnetUse> {
     let mut lans: BTreeMap<Prefix, SubnetUse> = BTreeMap::new();
     for report in snapshot.speakers.values() {
-        let addresses = snapshot.nodes.get(&report.node).map(|node| node.addresses.as_slice()).unwrap_or_default();
+        let addresses = snapshot.nodes.get(&report.node).map_or_default(|node| node.addresses.as_slice());
         for nic in &report.interfaces {
             let has_internal_ip = nic.prefixes.iter().any(|own| addresses.contains(&own.addr()));
             for subnet in subnets(nic.all_prefixes()).collect::<BTreeSet<_>>() {

@@ -24,7 +24,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
 
 fn check_pods(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for (name, pod) in &ironlb.pods {
-        let on = pod.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+        let on = pod.node.as_ref().map_or_default(|node| format!(" on {node}"));
         let object = format!("Pod {}/{name}{on}", ironlb.namespace);
         let is_caused_by_node = match &pod.node {
             // Such a node has a finding of its own, unless only its kubelet has failed.

@@ -197,7 +197,7 @@ pub fn plan_comparisons(
     let mut planned_pods = BTreeSet::new();
     for (_, attempt) in triggered {
         let service = &attempt.target.service;
-        let endpoints = snapshot.endpoints.get(service).map(|endpoints| endpoints.all()).unwrap_or_default();
+        let endpoints = snapshot.endpoints.get(service).map_or_default(|endpoints| endpoints.all());
         let is_repeated = planned.iter().any(|earlier| earlier.attempt.target.service == *service)
             || endpoints.iter().any(|endpoint| planned_pods.contains(&endpoint.pod));
         if !is_repeated && let Some(comparison) = plan_comparison(snapshot, attempt, &announcers) {

@@ -2,6 +2,8 @@
 
 mod properties;
 
+use std::assert_matches;
+
 use ironlb_ipam::{EipFinding, EipReport, LostAddress, Sought};
 use ironlb_model::{Announcement, FamilyPolicy, IpFamily, OptIn, Selector};
 
@@ -155,7 +157,7 @@ fn both_families_are_listed_and_the_missing_one_has_a_reason() {
     assert_eq!(four.outcome, None);
     assert_eq!(six.family, IpFamily::V6);
     assert_eq!(six.sought, Sought::Any);
-    assert!(matches!(&six.eips[0].finding, EipFinding::Refused(RefusalCause::WrongFamily { .. })), "{six:?}");
+    assert_matches!(&six.eips[0].finding, EipFinding::Refused(RefusalCause::WrongFamily { .. }), "{six:?}");
 }
 
 #[test]

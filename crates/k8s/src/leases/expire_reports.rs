@@ -1,7 +1,6 @@
 //! The leader marks the report of a speaker that no longer renews its Lease as expired. `expiry.rs` has the rules.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use ironlb_host::clock::now;
@@ -18,12 +17,7 @@ use crate::write::outcome::{Outcome, described};
 
 /// Marks the reports of silent speakers as expired while this replica leads. A standby observes too, so a new leader
 /// does not wait again.
-pub async fn expire_reports(
-    client: Client,
-    namespace: String,
-    stores: Arc<Stores>,
-    leadership: Leadership,
-) -> Infallible {
+pub async fn expire_reports(client: Client, namespace: String, stores: Arc<Stores>, leadership: Leadership) -> ! {
     let writer = Writer::new(client.clone());
     let mut observer = Observer::new(client, namespace);
     loop {

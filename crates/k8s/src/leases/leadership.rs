@@ -3,7 +3,6 @@
 //! A watch of the Lease makes a candidate read it as soon as it changes. The watch is only a hint: without it, the
 //! candidate reads the Lease in every retry period.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -78,7 +77,7 @@ impl Leadership {
             let watched = watch_lease(candidate.api.clone(), candidate.candidacy.clone(), &changed);
             tokio::select! {
                 () = candidate.run(is_current, resign, &changed) => "leadership",
-                never = watched => match never {},
+                never = watched => never,
             }
         });
         Self { state, last_token: None }
@@ -129,7 +128,7 @@ impl Term {
 
 /// Watches the Lease and reports each change. A broken watch costs one retry period. `kube_runtime::watcher` would list
 /// the Lease first, which a hint does not need.
-async fn watch_lease(api: Api<Lease>, candidacy: Candidacy, changed: &Notify) -> Infallible {
+async fn watch_lease(api: Api<Lease>, candidacy: Candidacy, changed: &Notify) -> ! {
     let selector = format!("metadata.name={}", candidacy.lease);
     let params = WatchParams::default().fields(&selector).timeout(WATCH_SECONDS);
     loop {

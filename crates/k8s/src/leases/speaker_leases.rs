@@ -2,7 +2,6 @@
 //! `expiry.rs` has the rules, and `docs/design/speaker-leases.md` the reasons.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -79,7 +78,7 @@ impl SpeakerLease {
     ) -> Self {
         let sender = watch::Sender::new(false);
         let renewing = renew_while_held(client, holder, sender.clone(), is_live);
-        tasks.spawn(async { match renewing.await {} });
+        tasks.spawn(async { renewing.await });
         Self(sender)
     }
 
@@ -100,7 +99,7 @@ async fn renew_while_held(
     holder: Holder,
     sender: watch::Sender<bool>,
     is_live: impl Fn() -> bool,
-) -> Infallible {
+) -> ! {
     let mut is_held = sender.subscribe();
     let mut refusals = Refusals::default();
     let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
@@ -252,7 +251,7 @@ impl SilentSpeakers {
                 let _ = wanted.wait_for(|is_wanted| *is_wanted).await;
                 let observer = Observer::new(client.clone(), namespace.clone());
                 tokio::select! {
-                    never = shared.follow_leases(observer, &summaries, &signal) => match never {},
+                    never = shared.follow_leases(observer, &summaries, &signal) => never,
                     _ = wanted.wait_for(|is_wanted| !is_wanted) => locked(&shared.silent).clear(),
                 }
             }
@@ -260,7 +259,7 @@ impl SilentSpeakers {
         silent_speakers
     }
 
-    async fn follow_leases(&self, mut observer: Observer, summaries: &Store<Summaries>, signal: &Signal) -> Infallible {
+    async fn follow_leases(&self, mut observer: Observer, summaries: &Store<Summaries>, signal: &Signal) -> ! {
         observer.observe(|| ready_nodes(summaries)).await;
         // This node withdraws its routes within seconds, so it cannot wait for a Lease to expire. A wrong guess only
         // keeps the routes until the next renewal.

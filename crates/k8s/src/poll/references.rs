@@ -155,7 +155,7 @@ impl References {
         if self.wanted.borrow().policy.is_none() {
             return Vec::new();
         }
-        self.lock().policy.as_ref().map(|reading| reading.issues.clone()).unwrap_or_default()
+        self.lock().policy.as_ref().map_or_default(|reading| reading.issues.clone())
     }
 
     /// The password under this name and key.

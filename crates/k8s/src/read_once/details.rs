@@ -144,8 +144,7 @@ async fn pods_by_node(
 async fn refusals(client: &Client) -> BTreeMap<ObjectRef, String> {
     // One page is enough, because a finding shows only a few messages.
     let refused = ListParams::default().fields(&format!("reason={}", Reason::StatusNotWritten)).limit(200);
-    let mut events =
-        answered(Api::<Event>::all(client.clone()).list(&refused)).await.map(|list| list.items).unwrap_or_default();
+    let mut events = answered(Api::<Event>::all(client.clone()).list(&refused)).await.map_or_default(|list| list.items);
     events.sort_by_key(|event| event.metadata.creation_timestamp.clone());
 
     events.into_iter().filter_map(|event| Some((regarded_object(&event)?, event.note?))).collect()

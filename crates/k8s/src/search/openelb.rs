@@ -92,7 +92,7 @@ impl Detection {
                 let pause = shared.search(&client, &trusted, search, &signal).await;
 
                 // The removal of another load balancer ends the pause early.
-                let others = shared.found().map(|found| found.others).unwrap_or_default();
+                let others = shared.found().map_or_default(|found| found.others);
                 let removal = other_load_balancers::wait_for_removal(&client, &trusted, &others);
                 let _ = tokio::time::timeout(spread(pause), removal).await;
             }

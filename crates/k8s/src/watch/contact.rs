@@ -1,6 +1,5 @@
 //! Checks that the API server answers, and reports when the objects are out of date. `freshness.rs` has the rules.
 
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -75,7 +74,7 @@ impl Contact {
         locked(&self.reads).restores
     }
 
-    async fn poll_revision(&self, client: Client, throttle: Throttle) -> Infallible {
+    async fn poll_revision(&self, client: Client, throttle: Throttle) -> ! {
         let nodes = Api::all(client);
         let mut backoff = Backoff::new(FIRST_DELAY, INTERVAL);
         loop {
@@ -111,7 +110,7 @@ impl Contact {
     }
 
     /// Wakes the loop after each change, and writes the log.
-    async fn report_changes(&self, signal: Signal) -> Infallible {
+    async fn report_changes(&self, signal: Signal) -> ! {
         // The first lists may take this long without a warning.
         let mut log_at = now() + CURRENT_FOR;
         let mut has_warned = false;

@@ -206,7 +206,7 @@ async fn secrets(admin: &Clients, speaker: &Clients) -> Result<()> {
     let stores = Stores::start(speaker, NAMESPACE, Scope::speaker(), &mut tasks);
     eventually("a first snapshot", || stores.snapshot(&settings).is_some()).await?;
     eventually("the password", || stores.password("ironlb-bgp", "password").is_ok()).await?;
-    let message = || stores.password("mine", "password").err().map(|error| error.to_string()).unwrap_or_default();
+    let message = || stores.password("mine", "password").err().map_or_default(|error| error.to_string());
     eventually("the advice for the other Secret", || {
         message().contains("add mine to the chart value speaker.passwordSecrets")
     })

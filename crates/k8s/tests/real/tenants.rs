@@ -1,6 +1,7 @@
 //! Objects of tenants, and OpenELB after the take-over. The tests run alone, because webhook configurations and
 //! policies apply to a whole server.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
@@ -134,7 +135,7 @@ async fn managed_fields_of_a_tenant_hide_no_object() -> Result<()> {
     for service in listed.services.values().filter(|service| service.id.namespace.as_str() == "fields") {
         let patch = ServicePatch { id: service.id.clone(), ..crate::writes::nothing("", service.version) };
         let outcome = Writer::new(client.clone()).patch_service(&patch).await;
-        assert!(matches!(outcome, Outcome::Written { .. } | Outcome::Unchanged { .. }), "{}: {outcome:?}", service.id);
+        assert_matches!(outcome, Outcome::Written { .. } | Outcome::Unchanged { .. }, "{}: {outcome:?}", service.id);
     }
     server.kubectl(&["--namespace=fields", "delete", "services,deployments", "--all"]).map(drop)
 }

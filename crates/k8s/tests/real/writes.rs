@@ -1,5 +1,6 @@
 //! The writes of ironlb, and what the API server stores.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
@@ -143,12 +144,12 @@ async fn write_returns_its_outcome() -> Result<()> {
         ..nothing("plain", version(&plain.metadata))
     };
     let outcome = writer.patch_service(&patch).await;
-    assert!(matches!(&outcome, Outcome::Refused { code: 422, message } if message.contains("type")), "{outcome:?}");
+    assert_matches!(&outcome, Outcome::Refused { code: 422, message } if message.contains("type"), "{outcome:?}");
 
     // No server listens on this address.
     let nowhere = kube::Client::try_from(kube::Config::new("http://127.0.0.1:1".parse()?))?;
     let outcome = Writer::new(nowhere).patch_service(&patch).await;
-    assert!(matches!(outcome, Outcome::Unreachable { .. }), "{outcome:?}");
+    assert_matches!(outcome, Outcome::Unreachable { .. }, "{outcome:?}");
     Ok(())
 }
 

@@ -77,7 +77,7 @@ fn a_thousand_vips_are_paced_and_first_announcements_come_before_repeats() {
 
     for vip in firsts {
         let times: Vec<_> = log.iter().filter(|(_, v)| *v == vip).map(|e| e.0).collect();
-        let pauses = times.windows(2).map(|pair| pair[1] - pair[0]);
+        let pauses = times.array_windows().map(|[earlier, later]| later - earlier);
         for (pause, least) in pauses.zip(SPACING) {
             assert!(pause >= least.as_millis(), "{vip}: {times:?}");
         }

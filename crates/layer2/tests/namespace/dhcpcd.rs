@@ -1,6 +1,7 @@
 //! The probes of crate `membership`, and a host with the real dhcpcd. It gives up its address after two broadcast probes
 //! without a source.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
@@ -69,7 +70,7 @@ impl Dhcpcd {
         let mut dhcpcd = Self(child.expect("ip starts"));
 
         eventually("dhcpcd has its address", || {
-            assert!(matches!(dhcpcd.0.try_wait(), Ok(None)), "is dhcpcd-base installed? {}", read_log());
+            assert_matches!(dhcpcd.0.try_wait(), Ok(None), "is dhcpcd-base installed? {}", read_log());
             has_address()
         });
         dhcpcd

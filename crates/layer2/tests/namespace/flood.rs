@@ -1,5 +1,6 @@
 //! Floods of requests and of hellos.
 
+use std::assert_matches;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -107,7 +108,7 @@ fn flood_of_forwarded_datagrams_does_not_hide_the_hellos_of_a_node() {
                 (0..BURST).for_each(|_| forwarded.iter().for_each(|frame| station.send_bytes(frame)));
                 station.send_bytes(&hello(STATION, b"of the node"));
                 let heard = tokio::time::timeout(site::TIMEOUT, lans.heard()).await.expect("the hello of the node");
-                assert!(matches!(&heard, Heard::Hello { payload, .. } if payload == b"of the node"), "{heard:?}");
+                assert_matches!(&heard, Heard::Hello { payload, .. } if payload == b"of the node", "{heard:?}");
             }
         });
     });

@@ -7,6 +7,7 @@ mod lans;
 mod site;
 mod switch;
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -571,7 +572,7 @@ fn kernel_chooses_the_interface_to_an_address() {
             site.runtime.block_on(route_interface(address))
         };
 
-        assert!(matches!(interface_to("10.77.0.5"), Err(RouteError::NoRoute { .. })));
+        assert_matches!(interface_to("10.77.0.5"), Err(RouteError::NoRoute { .. }));
 
         ip(&format!("address add 10.77.0.1/24 dev {NIC}"));
         ip(&format!("address add fd77::1/64 dev {NIC} nodad"));
@@ -586,7 +587,7 @@ fn kernel_chooses_the_interface_to_an_address() {
             // The kernel adds the local route of an IPv6 address asynchronously.
             eventually(own_address, || interface_to(own_address).unwrap() == "lo".into());
         }
-        assert!(matches!(interface_to("198.51.100.1"), Err(RouteError::NoRoute { .. })));
+        assert_matches!(interface_to("198.51.100.1"), Err(RouteError::NoRoute { .. }));
     });
 }
 

@@ -137,8 +137,8 @@ proptest! {
         }
 
         prop_assert_eq!(pool.is_empty(), set.is_empty());
-        for pair in pool.ranges().windows(2) {
-            prop_assert!(pair[0].last() < pair[1].first(), "ranges are sorted and disjoint");
+        for [earlier, later] in pool.ranges().array_windows() {
+            prop_assert!(earlier.last() < later.first(), "ranges are sorted and disjoint");
         }
     }
 }

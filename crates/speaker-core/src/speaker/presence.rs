@@ -65,6 +65,6 @@ impl Speaker {
 
     /// Empty if the interface does not exist.
     pub(super) fn subnets(&self, interface: &InterfaceName) -> Vec<Prefix> {
-        self.interfaces.get(interface).map(|own| subnets(&own.prefixes).collect()).unwrap_or_default()
+        self.interfaces.get(interface).map_or_default(|own| subnets(&own.prefixes).collect())
     }
 }

@@ -77,7 +77,7 @@ impl Speaker {
     }
 
     fn unhealthy_nodes(&self) -> BTreeMap<NodeName, Health> {
-        let stale_for = self.stale_since().map(|since| self.now.since(since)).unwrap_or_default();
+        let stale_for = self.stale_since().map_or_default(|since| self.now.since(since));
         let own_health = Health { carrier: self.cluster_link.carrier, stale_for };
         // On a LAN that this node does not hear, the last hello of each speaker stays for good.
         let heard = self.lans.values().filter(|lan| lan.receives()).flat_map(|lan| lan.members().ready());

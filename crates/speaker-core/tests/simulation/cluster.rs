@@ -782,7 +782,7 @@ impl Cluster {
             gateways: Default::default(),
             valid_until: [None; 2],
             decision: None,
-            pods: kept_snapshot.as_ref().map(|kept| kept.endpoints.clone()).unwrap_or_default(),
+            pods: kept_snapshot.as_ref().map_or_default(|kept| kept.endpoints.clone()),
             reducer: Reducer::default(),
             rules: RulesThread::new(self.draining),
             facts: LocalFacts {

@@ -26,11 +26,12 @@ fn speakers_fall_into_step_and_no_interval_is_below_seven_eighths() {
 
         cluster.run(10_000);
 
-        let pauses = hello_times(&cluster, |_| true).windows(2).filter(|pair| pair[1] - pair[0] > 20).count();
+        let pauses =
+            hello_times(&cluster, |_| true).array_windows().filter(|[earlier, later]| later - earlier > 20).count();
         assert!((100..=115).contains(&pauses), "{nodes} nodes: {pauses} rounds in 10 s");
         for node in cluster.all() {
             let times = hello_times(&cluster, |from| from == node);
-            assert!(times.windows(2).all(|pair| pair[1] - pair[0] >= 87), "n{node}: {times:?}");
+            assert!(times.array_windows().all(|[earlier, later]| later - earlier >= 87), "n{node}: {times:?}");
         }
     }
 }
@@ -46,7 +47,10 @@ fn link_that_loses_frames_takes_the_speakers_out_of_step() {
     cluster.run(10_000);
 
     let times = hello_times(&cluster, |from| from == 0);
-    assert!(times.windows(2).filter(|pair| (75..87).contains(&(pair[1] - pair[0]))).count() > 20, "{times:?}");
+    assert!(
+        times.array_windows().filter(|[earlier, later]| (75..87).contains(&(later - earlier))).count() > 20,
+        "{times:?}"
+    );
 }
 
 #[test]

@@ -117,7 +117,7 @@ impl BgpFacts {
             source: status.and_then(|status| status.source),
             error: self.error(peer),
             ended: status.and_then(|status| status.last_end.clone()),
-            advertised: status.map(|status| status.advertised.clone()).unwrap_or_default(),
+            advertised: status.map_or_default(|status| status.advertised.clone()),
             bfd: status.and_then(|s| s.bfd.as_ref()).map(speaker_bfd),
         })
     }

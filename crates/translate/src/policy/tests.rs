@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ironlb_model::{Comparison, IpFamily, MatchOption, RouteAction, RouteCondition, SetOption};
 
 use super::*;
@@ -98,11 +100,9 @@ fn every_table_is_read() {
     let RouteCondition::Prefix(MatchOption::Any, ranges) = &statement.conditions[0] else { panic!("{statement:?}") };
     assert_eq!(ranges[0].least, 24);
     assert_eq!(ranges[0].most, 32);
-    assert!(
-        matches!(&statement.conditions[1], RouteCondition::Neighbor(MatchOption::Invert, prefixes) if prefixes[0].prefix_len() == 32)
+    assert_matches!(&statement.conditions[1], RouteCondition::Neighbor(MatchOption::Invert, prefixes) if prefixes[0].prefix_len() == 32
     );
-    assert!(
-        matches!(&statement.conditions[2], RouteCondition::Community(MatchOption::All, patterns) if patterns[1].is_match("65535:65281"))
+    assert_matches!(&statement.conditions[2], RouteCondition::Community(MatchOption::All, patterns) if patterns[1].is_match("65535:65281")
     );
     assert!(statement.conditions.contains(&RouteCondition::AsPathLength(Comparison::AtMost, 3)));
     assert!(statement.conditions.contains(&RouteCondition::Family([IpFamily::V4].into())));

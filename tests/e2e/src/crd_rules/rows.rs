@@ -150,7 +150,7 @@ mod tests {
     fn no_two_rows_have_one_name() {
         let mut names: Vec<_> = all().iter().map(|row| (row.kind, row.name)).collect();
         names.sort_unstable();
-        assert!(names.windows(2).all(|pair| pair[0] != pair[1]), "{names:?}");
+        assert!(names.array_windows().all(|[one, next]| one != next), "{names:?}");
     }
 
     #[test]

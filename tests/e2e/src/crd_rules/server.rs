@@ -150,11 +150,11 @@ impl Server {
         if let Some((content, _)) = &body {
             request = request.header(http::header::CONTENT_TYPE, *content);
         }
-        let request = request.body(body.map(|(_, bytes)| bytes).unwrap_or_default())?;
+        let request = request.body(body.map_or_default(|(_, bytes)| bytes))?;
         match self.client.request::<Value>(request).await {
             Ok(value) => Ok(Ok(value)),
             Err(kube::Error::Api(status)) => {
-                let causes = status.details.as_ref().map(|details| details.causes.clone()).unwrap_or_default();
+                let causes = status.details.as_ref().map_or_default(|details| details.causes.clone());
                 Ok(Err(Refusal {
                     causes: causes.into_iter().map(|cause| (cause.field, cause.message)).collect(),
                     message: status.message.clone(),

@@ -196,7 +196,7 @@ async fn their_shutdown(speakers: &Speakers, router: &Router) -> Result<()> {
     // GoBGP 3.10 accepts the message but does not send it.
     let message = if router.software() == Software::GoBgp { "Administrative Shutdown" } else { MESSAGE };
     let is_shut_down = |status: &SessionStatus| {
-        let reason = status.last_down.as_ref().map(|down| down.reason.to_string()).unwrap_or_default();
+        let reason = status.last_down.as_ref().map_or_default(|down| down.reason.to_string());
         status.state != State::Established && reason.contains(message)
     };
     speakers.of(row)?.reaches(&name, "shut down by the router", PATIENCE, is_shut_down).await?;

@@ -67,8 +67,8 @@ fn changes(output: &str, destination: &str) -> Result<Vec<RouteChange>> {
             continue;
         }
         let rest: Vec<&str> = words.collect();
-        let gateways = rest.windows(2).filter(|pair| matches!(pair.first(), Some(&"via")));
-        let next_hops = gateways.filter_map(|pair| pair.last()?.parse().ok()).filter(|_| !is_gone).collect();
+        let gateways = rest.array_windows().filter(|[word, _]| *word == "via");
+        let next_hops = gateways.filter_map(|[_, gateway]| gateway.parse().ok()).filter(|_| !is_gone).collect();
         if changes.last().is_none_or(|last| last.next_hops != next_hops) {
             changes.push(RouteChange { at: moment(stamp).with_context(|| line.to_owned())?, next_hops });
         }

@@ -67,7 +67,7 @@ pub(crate) async fn is_real(site: &Site) -> Result<()> {
     let log = site.kubectl(&["logs", &pod]).await?;
     ensure!(log.contains("8080"), "kubectl logs gave {log:?}");
     let shown = site.kubectl(&["exec", &pod, "--", "/usr/local/bin/ironlb-backend"]).await;
-    let shown = shown.err().map(|error| format!("{error:#}")).unwrap_or_default();
+    let shown = shown.err().map_or_default(|error| format!("{error:#}"));
     ensure!(shown.contains("Usage"), "kubectl exec gave {shown:?}");
     processes_are_known(site).await?;
     permissions_are_limited(site).await?;

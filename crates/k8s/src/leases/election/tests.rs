@@ -1,5 +1,6 @@
 mod interleavings;
 
+use std::assert_matches;
 use std::ops::Range;
 
 use super::*;
@@ -150,7 +151,7 @@ fn candidate_with_outdated_objects_takes_no_lease() {
             election.note_objects(at(second), false);
             match election.next(at(second)) {
                 Next::Read => election.on_read(at(second), lease.clone()),
-                next => assert!(matches!(next, Next::Wait(_)), "{lease:?}: {next:?}"),
+                next => assert_matches!(next, Next::Wait(_), "{lease:?}: {next:?}"),
             }
         }
 
@@ -287,7 +288,7 @@ fn lease_is_taken_if_it_did_not_change_for_its_duration() {
     assert_eq!(election.next(at(9)), Next::Read);
     election.on_read(at(9), Some((held_by(Some("other"), 101, 4), ResourceVersion(8))));
     for moment in [11, 14, 20] {
-        assert!(matches!(election.next(at(moment)), Next::Wait(_)));
+        assert_matches!(election.next(at(moment)), Next::Wait(_));
         election.is_known = false;
         election.next_at = at(moment);
         assert_eq!(election.next(at(moment)), Next::Read);
@@ -336,7 +337,7 @@ fn deleted_lease_is_not_taken_before_its_holders_time_ends() {
     let mut election = candidate();
     election.next(at(0));
     election.on_read(at(0), Some((held_by(Some("other"), 1, 3), ResourceVersion(9))));
-    assert!(matches!(election.next(at(0)), Next::Wait(_)));
+    assert_matches!(election.next(at(0)), Next::Wait(_));
     assert_eq!(election.next(at(14)), Next::Read);
     election.on_read(at(14), None);
     assert_eq!(election.next(at(14)), Next::Wait(at(15)));
@@ -362,7 +363,7 @@ fn write_in_flight_at_stop_makes_no_leader() {
 #[test]
 fn leader_reads_at_once_after_a_conflict_and_stops_leading_in_time() {
     let mut election = leader(at(0));
-    assert!(matches!(election.next(at(2)), Next::Write(_)));
+    assert_matches!(election.next(at(2)), Next::Write(_));
     election.on_write_failed(at(2), Failure::Conflict);
     assert_eq!(election.term(at(2)).map(|e| e.valid_until), Some(at(10)), "the last renewal gives the end of the term");
     assert_eq!(election.next(at(2)), Next::Read);

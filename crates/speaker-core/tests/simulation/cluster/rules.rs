@@ -231,7 +231,7 @@ impl Cluster {
         let control = ProbeTag { path: probe.path, round: probe.round, is_control: true };
         let forwarded = (!self.node(node).has_source_filter).then_some(ProbeTag { is_control: false, ..control });
 
-        for receiver in neighbor.map(|to| self.running(to)).unwrap_or_default() {
+        for receiver in neighbor.map_or_default(|to| self.running(to)) {
             let rules = &mut self.processes[receiver].rules;
             if rules.machine.needs(Sockets::PathProbes) {
                 rules.path_probes.extend(forwarded.into_iter().chain([control]));

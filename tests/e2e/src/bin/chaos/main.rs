@@ -139,7 +139,7 @@ async fn round(
     });
     let seen = RefCell::new(<[Seen; 4]>::default());
     let (faults, recovered) = tokio::select! {
-        never = watch(ns, begun, &seen) => match never? {},
+        never = watch(ns, begun, &seen) => never?,
         done = ns.cluster().site.watch(async { Ok((try_join_all(inject).await?, recover(ns, clients, plan::RECOVERY).await)) }) => done?,
     };
 
@@ -266,7 +266,7 @@ async fn nodes_of<'a>(ns: &TestNamespace<'a>, fault: &Fault) -> Result<Vec<&'a N
 }
 
 /// Records the conditions once a second.
-async fn watch(ns: &TestNamespace<'_>, begun: Instant, seen: &RefCell<[Seen; 4]>) -> Result<std::convert::Infallible> {
+async fn watch(ns: &TestNamespace<'_>, begun: Instant, seen: &RefCell<[Seen; 4]>) -> Result<!> {
     /// A leader renews its Lease every 2 s. If it has done so in this time, it can write.
     const RENEWED_WITHIN: Duration = Duration::from_secs(8);
     let leases = Api::<Lease>::namespaced(ns.cluster().site.client(), NAMESPACE);

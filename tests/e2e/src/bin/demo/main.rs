@@ -261,7 +261,7 @@ async fn drained(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr) -
     drop(stop);
     let lines = download.await??;
     let later = lines.iter().filter(|at| **at > moved_at).count();
-    let pause = lines.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default().as_millis();
+    let pause = lines.array_windows().map(|[earlier, later]| *later - *earlier).max().unwrap_or_default().as_millis();
     console.fact(&format!(
         "the same connection got {later} more lines; the longest time between two lines was {pause} ms"
     ));

@@ -105,10 +105,7 @@ pub(crate) async fn create(ns: &TestNamespace<'_>) -> Result<Vec<Service>> {
             Protocol::Bgp,
             json!({"address": "172.22.0.1-172.22.0.9, fd22::1-fd22::9", "bgp": {"communities": ["64512:1"]}}),
         ),
-        (
-            Protocol::Both,
-            json!({"address": used, "protocol": "layer2", "bgp": {"enabled": true}}),
-        ),
+        (Protocol::Both, json!({"address": used, "protocol": "layer2", "bgp": {"enabled": true}})),
     ] {
         spec["announcedServiceSelectors"] =
             json!([{"matchExpressions": [{"key": HIDDEN, "operator": "DoesNotExist"}]}]);

@@ -65,8 +65,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let begun = Instant::now();
     ns.kubectl(&["annotate", "--overwrite", "service", "refused", "lb.kubesphere.io/v1alpha1=openelb"]).await?;
     let ((), times) = tokio::try_join!(others_are_served(ns), refusal_times(ns, before, begun))?;
-    for (number, pair) in times.windows(2).enumerate() {
-        let [(earliest, _), (_, latest)] = pair else { continue };
+    for (number, [(earliest, _), (_, latest)]) in times.array_windows().enumerate() {
         let (apart, least) = (latest.duration_since(*earliest), FIRST_WAIT * 2_u32.pow(u32::try_from(number)?));
         ensure!(
             apart >= least,

@@ -91,8 +91,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         "ironlb wrote a Service of the other load balancer"
     );
     let emptied_states = history.states("emptied", 0).await?;
-    let given =
-        emptied_states.windows(2).filter(|pair| addresses(&pair[0]).is_empty() && !addresses(&pair[1]).is_empty());
+    let given = emptied_states
+        .array_windows()
+        .filter(|[before, after]| addresses(before).is_empty() && !addresses(after).is_empty());
     let given = given.count();
     // The first write and 20 repetitions do not wait. Then the wait is 5 s and doubles.
     let allowed = 21 + usize::try_from((begun.elapsed().as_secs() / 5 + 1).ilog2())?;

@@ -481,7 +481,7 @@ impl Simulation {
 
     fn check_statuses(&self) -> Result<(), String> {
         for (id, held) in &self.lost {
-            let now: Vec<IpAddr> = self.services.get(id).map(|s| s.addresses().collect()).unwrap_or_default();
+            let now: Vec<IpAddr> = self.services.get(id).map_or_default(|s| s.addresses().collect());
             if BTreeSet::from_iter(&now) != BTreeSet::from_iter(held) {
                 return Err(format!("{held:?} did not come back to {id}, which has {now:?}"));
             }
