@@ -223,12 +223,8 @@ impl<'a> Round<'a> {
         let is_reporter = if elected.is_some() {
             is_elected
         } else {
-            reports_for(
-                passing_most_rules.as_ref().unwrap_or(&self.candidates.index.all),
-                vip.address,
-                self.candidates,
-                self.view,
-            )
+            let nodes = passing_most_rules.as_ref().unwrap_or(&self.candidates.index.all);
+            reports_for(nodes, vip.address, self.candidates, self.view)
         };
         if is_reporter {
             for &(service, older, port) in &vip.holders.clashes {
@@ -238,10 +234,8 @@ impl<'a> Round<'a> {
         }
 
         // An owner answers until the elected node has claimed the vip.
-        if is_elected
-            || is_kept_without_route
-            || (elected.is_some() && self.memory.answering.contains_key(&vip.address))
-        {
+        let still_answers = elected.is_some() && self.memory.answering.contains_key(&vip.address);
+        if is_elected || is_kept_without_route || still_answers {
             let causes = without_pod_on(&self.view.node, vip, is_elected);
             self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));
         }

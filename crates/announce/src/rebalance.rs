@@ -166,10 +166,8 @@ impl<'a> Group<'a> {
     }
 
     fn loads(&self) -> Vec<Load> {
-        self.owned
-            .iter()
-            .map(|(n, vips)| Load { vips: vips.len() + self.unlisted.get(*n).unwrap_or(&0), node: *n })
-            .collect()
+        let unlisted = |node: usize| self.unlisted.get(node).unwrap_or(&0);
+        self.owned.iter().map(|(&node, vips)| Load { vips: vips.len() + unlisted(node), node }).collect()
     }
 }
 
