@@ -41,7 +41,8 @@ pub(crate) const LINK_PROBE_INTERVAL: Duration = PERIODIC_PROBE_INTERVAL;
 pub(crate) const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Further probes for silent nodes wait. Chosen: ARP inspection allows 15 frames a second, which includes the replies
-/// to four watchers. One death needs at most five.
+/// to four watchers. One death needs at most five. No limit covers the sum with answer checks, refreshes and the probes
+/// of the rules: the simulation (`arp_limit.rs`) measures 16 at a death among 600 vips.
 const KERNEL_PROBES_PER_SECOND: usize = 9;
 
 /// The time between two probes for any host, in a speaker's first second or just before it would count as deaf. Chosen:

@@ -21,7 +21,8 @@ use crate::{LostNodes, RuleInputs};
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// The shortest time between two probes of this speaker, however many nodes are dead. Chosen: ARP inspection allows 15
-/// frames a second, and membership needs up to nine.
+/// frames a second, and membership needs most of them. The sum can exceed that limit: the simulation (`arp_limit.rs`)
+/// measures 16 at a death among 600 vips.
 const BETWEEN_PROBES: Duration = Duration::from_millis(250);
 
 /// A node that answers is probed for this long after the end of its hellos, and then gets pings. Chosen: longer than a

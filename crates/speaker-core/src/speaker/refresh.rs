@@ -15,7 +15,8 @@ use super::Speaker;
 use crate::Output;
 
 /// The shortest time between two refreshes of a node, over all its interfaces. Chosen: ARP inspection usually allows 15
-/// frames a second on a port, and probes need most of them.
+/// frames a second on a port, and probes need most of them. The sum can exceed that limit: the simulation
+/// (`arp_limit.rs`) measures 16 at a death among 600 vips.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Gives the vips of a node their turns: in the order of their addresses, and evenly spread over the period.

@@ -5,6 +5,7 @@
 //! faults at random.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step is a failed test")]
 
+mod arp_limit;
 mod bad_links;
 mod boot;
 mod cluster;

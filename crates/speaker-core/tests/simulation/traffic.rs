@@ -10,7 +10,7 @@ pub(crate) enum Kind {
     Hello,
     /// An ARP probe of membership or of conflict detection, or the reply to one.
     Arp,
-    /// The same for the ring and for pod failover. No scenario compares these with [`ARP_LIMIT`].
+    /// The same for the ring and for pod failover.
     RulesArp,
     Announcement,
     Refresh,
