@@ -124,7 +124,7 @@ impl<'a> Judge<'a> {
     /// True if the subnet of the vip is on another LAN than this interface of this node.
     pub(crate) fn is_on_other_lan(&self, vip: &Vip<'_>, interface: &InterfaceName) -> bool {
         let Some(rules) = vip.eip.as_ref().and_then(|eip| self.eips.get(&Arc::as_ptr(eip))) else { return false };
-        let Some(lan) = rules.lans.subnets_of_client_lan(vip.address, self.snapshot, self.view) else { return false };
+        let Some(lan) = rules.lans.client_lan(vip.address, self.snapshot, self.view) else { return false };
         let Some(own) = self.view.interfaces.by_name.get(interface) else { return false };
         !Nic::from(own).subnets().any(|subnet| lan.contains(&subnet))
     }

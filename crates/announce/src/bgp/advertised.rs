@@ -109,7 +109,7 @@ struct EipFacts {
     has_session: bool,
     /// For each router to which this node advertises the vips: the other nodes that can advertise the vips to that
     /// router.
-    others_by_router: Vec<NodeSet>,
+    by_router: Vec<NodeSet>,
     /// The better nodes that can advertise the vips to at least one router.
     better_with_session: NodeSet,
 }
@@ -166,11 +166,7 @@ impl<'a> Inputs<'a> {
 
         let mut better_with_session = routers.nodes_with_session(eip, family, candidates);
         better_with_session.intersect(&self.better);
-        EipFacts {
-            has_session,
-            others_by_router: routers.others_by_router(eip, family, view, candidates),
-            better_with_session,
-        }
+        EipFacts { has_session, by_router: routers.nodes_by_router(eip, family, view, candidates), better_with_session }
     }
 
     /// Fails if this node has no session for the vip, or must wait before it advertises the vip.
@@ -178,7 +174,7 @@ impl<'a> Inputs<'a> {
         if !facts.has_session {
             return Err(WithholdCause::NoBgpPeer { eip: judgment.eip.name.clone() });
         }
-        if self.waits_after_boot(vip.address, &judgment.nodes, &facts.others_by_router) {
+        if self.waits_after_boot(vip.address, &judgment.nodes, &facts.by_router) {
             return Err(WithholdCause::NodeBooting);
         }
         if self.memory.waits_for_kube_proxy(vip.address) {
@@ -192,7 +188,7 @@ impl<'a> Inputs<'a> {
         let kept_until = match judgment.why_withheld() {
             None => None,
             Some(cause @ WithholdCause::NoLocalEndpoint { .. }) => {
-                Some(self.end_of_kept_route(vip, &judgment.nodes, &facts.others_by_router).ok_or(cause)?)
+                Some(self.end_of_kept_route(vip, &judgment.nodes, &facts.by_router).ok_or(cause)?)
             }
             Some(cause) => return Err(cause),
         };
@@ -211,7 +207,7 @@ impl<'a> Inputs<'a> {
         let mut withdraw_at = kept_until;
         let is_drained = !candidates.not_drained.contains(own);
         if kept_until.is_none()
-            && let Some(cause) = self.why_left_to_others(own, &nodes, &facts.others_by_router)
+            && let Some(cause) = self.why_left_to_others(own, &nodes, &facts.by_router)
         {
             withdraw_at = self.end_of_graceful_shutdown(vip.address);
             if withdraw_at.is_none() {
@@ -246,12 +242,7 @@ impl<'a> Inputs<'a> {
     }
 
     /// Until when this node keeps its route for a terminating pod, because `successors` may still wait for kube-proxy.
-    fn end_of_kept_route(
-        &self,
-        vip: &Vip<'_>,
-        successors: &NodeSet,
-        others_by_router: &[NodeSet],
-    ) -> Option<Timestamp> {
+    fn end_of_kept_route(&self, vip: &Vip<'_>, successors: &NodeSet, by_router: &[NodeSet]) -> Option<Timestamp> {
         let own = &self.view.node;
         if !vip.holders.is_replaced_on(own) || !self.memory.advertised.contains(&vip.address) {
             return None;
@@ -263,7 +254,7 @@ impl<'a> Inputs<'a> {
 
         // A router without a session to a node with a ready pod may reach that pod only by its default route. The
         // longest prefix wins regardless of preference, so this node must withdraw its route before its own pod ends.
-        let do_all_routers_switch = others_by_router.iter().all(|others| others.overlap(successors).is_some());
+        let do_all_routers_switch = by_router.iter().all(|others| others.overlap(successors).is_some());
         let limit = if do_all_routers_switch { LONGEST_WAIT } else { SHUTDOWN_WAIT };
         // The limit can drop to `SHUTDOWN_WAIT` during the wait, when the last ready pod leaves the rack.
         let latest = self.now + limit;
@@ -280,24 +271,24 @@ impl<'a> Inputs<'a> {
     }
 
     /// True if this node is booting or returning, and its routers have the vip from other nodes.
-    fn waits_after_boot(&self, vip: IpAddr, nodes: &NodeSet, others_by_router: &[NodeSet]) -> bool {
+    fn waits_after_boot(&self, vip: IpAddr, nodes: &NodeSet, by_router: &[NodeSet]) -> bool {
         let Some(stand_ins) = nodes.overlap(&self.stand_ins) else { return false };
-        let served = others_by_router.iter().filter(|others| others.overlap(&stand_ins).is_some()).count();
+        let served = by_router.iter().filter(|others| others.overlap(&stand_ins).is_some()).count();
         if self.view.established.is_empty() {
             // Waiting costs nothing yet, and the first session would get the route before the next decision.
             return served > 0;
         }
 
         // Old objects do not show whether the other nodes still advertise. A route that is out stays.
-        let is_served = served > 0 && served == others_by_router.len() && self.view.current_since.is_some();
+        let is_served = served > 0 && served == by_router.len() && self.view.current_since.is_some();
         is_served && !self.memory.advertised.contains(&vip)
     }
 
     /// Why this node withdraws a vip; `None` if this node advertises the vip. It withdraws the vip only if each router
     /// has a better node that can take the vip.
-    fn why_left_to_others(&self, own: usize, nodes: &NodeSet, others_by_router: &[NodeSet]) -> Option<WithholdCause> {
+    fn why_left_to_others(&self, own: usize, nodes: &NodeSet, by_router: &[NodeSet]) -> Option<WithholdCause> {
         let better = nodes.overlap(&self.better)?;
-        if others_by_router.iter().any(|others| others.overlap(&better).is_none()) {
+        if by_router.iter().any(|others| others.overlap(&better).is_none()) {
             return None;
         }
         let drain = self.candidates.nodes.get(own)?.node.drain;

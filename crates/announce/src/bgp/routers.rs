@@ -71,7 +71,7 @@ impl<'a> Routers<'a> {
     ///
     /// If no session carries the family yet, the result has every session that may still be established. So after a
     /// restart the first routes are the same as before.
-    pub(super) fn others_by_router(
+    pub(super) fn nodes_by_router(
         &self,
         eip: &Eip,
         family: IpFamily,

@@ -109,8 +109,8 @@ impl<'j> Judgment<'j> {
     fn nodes_on_chosen_lan(&self, snapshot: &Snapshot, view: &LocalView) -> Option<NodeSet> {
         // A node that cannot announce may have the subnet, and so show where clients look for the vip.
         let lans = &self.eip_rules.lans;
-        if let Some(client_lan) = lans.subnets_of_client_lan(self.vip.address, snapshot, view) {
-            return Some(lans.nodes_on_any_of(self.candidates, client_lan));
+        if let Some(subnets) = lans.client_lan(self.vip.address, snapshot, view) {
+            return Some(lans.nodes_on_any_of(self.candidates, subnets));
         }
 
         // Clients may be on any LAN, so each LAN elects its own owner.

@@ -26,7 +26,7 @@ pub(super) struct EipLans<'a> {
     subnets: BTreeMap<Prefix, NodeSet>,
     /// The prefix lengths in `subnets`. A vip is looked up once for each.
     lengths: BTreeSet<u8>,
-    /// See [`EipLans::subnets_of_client_lan`]. Few clusters need this, so it is computed on demand.
+    /// See [`EipLans::client_lan`]. Few clusters need this, so it is computed on demand.
     lans_of_subnets: OnceCell<BTreeMap<Prefix, BTreeSet<Prefix>>>,
     /// The interfaces of this node that the Eip allows.
     own_nics: Vec<Nic<'a>>,
@@ -145,12 +145,7 @@ impl<'a> EipLans<'a> {
 
     /// All subnets on the LAN that has the subnet of this vip. `None` if no node has that subnet. Dead nodes and
     /// interfaces without a carrier count, because clients still look for the vip there.
-    pub(super) fn subnets_of_client_lan(
-        &self,
-        vip: IpAddr,
-        snapshot: &Snapshot,
-        view: &LocalView,
-    ) -> Option<&BTreeSet<Prefix>> {
+    pub(super) fn client_lan(&self, vip: IpAddr, snapshot: &Snapshot, view: &LocalView) -> Option<&BTreeSet<Prefix>> {
         let lans = self.lans_of_subnets.get_or_init(|| self.find_lans_of_subnets(snapshot, view));
         // Of nested subnets, the smallest is the last.
         let (_, lan) = lans.iter().rfind(|(subnet, _)| subnet.contains(&vip))?;
