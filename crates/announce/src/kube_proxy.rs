@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{Eip, IpFamily, Node, ReducedEndpoints, Served, Service, Timestamp, TrafficPolicy};
+use ironlb_model::{Eip, Endpoints, IpFamily, Node, ReducedEndpoints, Served, Timestamp, TrafficPolicy};
 
 use crate::candidates::{Candidate, Candidates};
 use crate::memory::Proxied;
@@ -53,17 +53,18 @@ pub(crate) fn update_waits(
             before.get(&(vip.address, address.port())).copied().unwrap_or(initial)
         };
         let is_served_here =
-            |&(service, endpoints): &Served<'_>| match health_check_address(node, service, endpoints, vip.address) {
+            |&(service, endpoints): &Served<'_>| match health_check_address(node, (service, endpoints), vip.address) {
                 Some(address) => state_of(address) == Proxied::Served,
                 None => service.traffic_policy == TrafficPolicy::Cluster,
             };
 
         for &(service, endpoints) in &vip.holders.served {
-            let Some(address) = health_check_address(node, service, endpoints, vip.address) else { continue };
+            let Some(address) = health_check_address(node, (service, endpoints), vip.address) else { continue };
             let mut state = state_of(address);
             if let Proxied::WaitsSince(since) = state {
                 let probe = ProxyProbe { address, since };
-                let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, endpoints, &candidates, view)) {
+                let pods = endpoints.and_then(ReducedEndpoints::on_nodes);
+                let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, pods, &candidates, view)) {
                     (Some(ProxyAnswer::Serves), _) => Duration::ZERO,
                     (Some(ProxyAnswer::NotYet), OtherNodes::Serve) => LONGEST_WAIT,
                     // The other Services of the vip would have no route during the wait.
@@ -96,12 +97,7 @@ enum OtherNodes {
     Serve,
 }
 
-fn other_nodes(
-    vip: &Vip<'_>,
-    endpoints: Option<&ReducedEndpoints>,
-    candidates: &Candidates<'_>,
-    view: &LocalView,
-) -> OtherNodes {
+fn other_nodes(vip: &Vip<'_>, pods: Option<&Endpoints>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
     if let Some(eip) = vip.eip.as_deref().filter(|eip| eip.in_bgp())
         && let Some(own) = candidates.own
     {
@@ -110,7 +106,6 @@ fn other_nodes(
 
     // In Layer 2, the last owner answers until this node claims the vip, and serves while its pod does.
     let Some(owner) = view.answered_by_others.get(&vip.address) else { return OtherNodes::None };
-    let pods = endpoints.and_then(ReducedEndpoints::on_nodes);
     let has_pod = pods.is_some_and(|pods| pods.serves_on(owner, IpFamily::of(vip.address)));
     if has_pod { OtherNodes::Serve } else { OtherNodes::None }
 }
@@ -136,12 +131,7 @@ fn other_nodes_in_bgp(vip: &Vip<'_>, eip: &Eip, own: &Candidate<'_>, all: &[Cand
 ///
 /// kube-proxy counts only ready endpoints, and has one server for each family. A terminating endpoint was ready before,
 /// so kube-proxy knows it already.
-fn health_check_address(
-    node: &Node,
-    service: &Service,
-    endpoints: Option<&ReducedEndpoints>,
-    vip: IpAddr,
-) -> Option<SocketAddr> {
+fn health_check_address(node: &Node, (service, endpoints): Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
     if service.traffic_policy != TrafficPolicy::Local {
         return None;
     }

@@ -189,7 +189,7 @@ impl<'a> Round<'a> {
         mut interface: Option<&'a InterfaceName>,
     ) {
         let vip = standing.vip;
-        let of_election = elected.and_then(|elected| candidacy(election, elected, self.view, self.candidates));
+        let of_election = elected.and_then(|elected| self.candidacy(election, elected));
         let offer = standing.is_kept_without_route.then_some(Candidacy::HandsOver);
         let Some(candidacy) = of_election.or(offer).or(standing.last_resort) else { return };
         let may_elected_be_late = self.memory.takeover.ends_at().is_some() && elected != self.candidates.own;
@@ -211,6 +211,27 @@ impl<'a> Round<'a> {
         if let Some(interface) = interface {
             self.decision.candidacies.push((vip.address, (interface.clone(), candidacy)));
         }
+    }
+
+    /// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce
+    /// the vip.
+    fn candidacy(&self, election: &VipCandidates, elected: usize) -> Option<Candidacy> {
+        let Self { view, candidates, .. } = *self;
+        let owner = view.owners.get(&election.vip);
+        let rank = if candidates.own == Some(elected) {
+            0
+        } else if owner == Some(&view.node) {
+            return Some(Candidacy::HandsOver);
+        } else if election.fixed_owner.is_some() {
+            return None;
+        } else {
+            // An owner that may no longer announce the vip must hand it over, so the other nodes stay candidates.
+            let own = candidates.own.filter(|own| election.nodes.contains(*own))?;
+            rank(election, own, elected, candidates)
+        };
+
+        let replaces = owner.is_some_and(|owner| health::may_replace(view, owner));
+        Some(if replaces { Candidacy::Replaces { rank } } else { Candidacy::Candidate { rank } })
     }
 
     /// Records the vip as owned or withheld, and the cause if this node must report it.
@@ -309,33 +330,7 @@ fn last_resort_candidacy(vip: &Vip<'_>, rank: Option<usize>, view: &LocalView) -
     Some(Candidacy::LastResort { rank })
 }
 
-/// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the
-/// vip.
-fn candidacy(
-    election: &VipCandidates,
-    elected: usize,
-    view: &LocalView,
-    candidates: &Candidates<'_>,
-) -> Option<Candidacy> {
-    let owner = view.owners.get(&election.vip);
-    // An owner that may no longer announce the vip must hand it over, so the other nodes stay candidates.
-    let has_fixed_owner = election.fixed_owner.is_some();
-    let rank = if candidates.own == Some(elected) {
-        0
-    } else if owner == Some(&view.node) {
-        return Some(Candidacy::HandsOver);
-    } else if has_fixed_owner {
-        return None;
-    } else {
-        let own = candidates.own.filter(|own| election.nodes.contains(*own))?;
-        rank(election, own, elected, candidates)
-    };
-
-    let replaces = owner.is_some_and(|owner| health::may_replace(view, owner));
-    Some(if replaces { Candidacy::Replaces { rank } } else { Candidacy::Candidate { rank } })
-}
-
-/// The reason if another node owns the vip or is elected to own it.
+/// The cause if another node owns the vip or is elected to own it.
 fn cause_of_other_owner(
     candidates: &Candidates<'_>,
     elected: Option<usize>,
