@@ -72,7 +72,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let leadership = Leadership::start(clients.lease.clone(), candidacy, is_current, resign.clone(), &mut election);
     let expiring =
         expire_reports(clients.ordinary.clone(), cluster.namespace.clone(), Arc::clone(&stores), leadership.clone());
-    tasks.spawn(async { expiring.await });
+    tasks.spawn(async { match expiring.await {} });
 
     let context = Context {
         stores,

@@ -78,7 +78,7 @@ impl SpeakerLease {
     ) -> Self {
         let sender = watch::Sender::new(false);
         let renewing = renew_while_held(client, holder, sender.clone(), is_live);
-        tasks.spawn(async { renewing.await });
+        tasks.spawn(async { match renewing.await {} });
         Self(sender)
     }
 
