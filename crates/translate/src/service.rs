@@ -34,15 +34,6 @@ const CHECKED_PREFIXES: [(&str, &str); 3] = [
     ("ironlb.io/", annotation::ALLOCATION),
 ];
 
-const OWN_CONDITIONS: [&str; 6] = [
-    condition::ADDRESS_ASSIGNED,
-    condition::ANNOUNCED,
-    condition::OPTED_IN,
-    condition::REQUEST_IGNORED,
-    condition::REQUESTED_EIP,
-    condition::ROUTE_RESTRICTIONS,
-];
-
 #[must_use]
 pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     let meta = &object.metadata;
@@ -121,7 +112,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
 }
 
 fn past(meta: &ObjectMeta, conditions: Option<&[Condition]>) -> Past {
-    let own = metadata::conditions(conditions, |kind| OWN_CONDITIONS.contains(&kind));
+    let own = metadata::conditions(conditions, |kind| Trusted::CONDITIONS.contains(&kind));
     let assigned_at = metadata::condition_times(conditions).get(condition::ADDRESS_ASSIGNED).copied();
     let record = metadata::annotation(meta, annotation::ALLOCATION).map_or_default(record);
     Past { record, trusted: Trusted::read(own, assigned_at) }

@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 use super::route_restrictions::{Entry, Marks, Restrictions};
 use crate::well_known::condition::{
@@ -130,9 +131,20 @@ pub struct Trusted {
 }
 
 impl Trusted {
+    /// The types of the conditions that ironlb writes on a Service.
+    pub const CONDITIONS: [&str; 6] =
+        [ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUEST_IGNORED, REQUESTED_EIP, ROUTE_RESTRICTIONS];
+
     /// Reads ironlb's conditions. `assigned_at` is the time of `AddressAssigned`.
     #[must_use]
-    pub fn read(conditions: Vec<Condition>, assigned_at: Option<WallTime>) -> Self {
+    pub fn read(mut conditions: Vec<Condition>, assigned_at: Option<WallTime>) -> Self {
+        // Three of the types are too long to be stored inline, so each Service would have its own copies on the heap.
+        for condition in &mut conditions {
+            if let Some(kind) = Self::CONDITIONS.into_iter().find(|kind| condition.kind == *kind) {
+                condition.kind = SmolStr::new_static(kind);
+            }
+        }
+
         let find = |kind| conditions.iter().find(|condition| condition.kind == kind);
         let (assigned, announced, restricted) = (find(ADDRESS_ASSIGNED), find(ANNOUNCED), find(ROUTE_RESTRICTIONS));
         let has_reason = |condition: Option<&Condition>, reasons: &[Reason]| {
