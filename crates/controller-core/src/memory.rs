@@ -124,7 +124,7 @@ impl Memory {
     /// ignored.
     ///
     /// Returns true if the writes of the object keep failing, and this failure must be reported.
-    pub fn on_written(&mut self, id: ActionId, outcome: WriteOutcome, now: Timestamp) -> bool {
+    pub fn on_written(&mut self, now: Timestamp, id: ActionId, outcome: WriteOutcome) -> bool {
         let Some((object, write)) = self.in_flight.end(id) else { return false };
         let is_reported = self.report_failure(&object, &write, &outcome);
         match outcome {
@@ -152,7 +152,7 @@ impl Memory {
         self.in_flight.unanswered.remove(&object);
         self.events.append(&mut write.events);
 
-        let is_first_delayed = self.rewrites.on_written(&object, &write, now);
+        let is_first_delayed = self.rewrites.on_written(now, &object, &write);
         if is_first_delayed && matches!(object, ObjectRef::Service(_)) {
             self.report_rewrites(&object, &write);
         }

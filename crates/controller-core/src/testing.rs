@@ -109,7 +109,7 @@ pub(crate) fn carried_out(snapshot: &Snapshot, step: &Step, memory: &mut Memory,
                 continue;
             }
         };
-        memory.on_written(planned.id, WriteOutcome::Written { version }, now);
+        memory.on_written(now, planned.id, WriteOutcome::Written { version });
     }
     after
 }

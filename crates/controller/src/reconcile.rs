@@ -408,7 +408,7 @@ impl Leader {
         if !matches!(outcome, WriteOutcome::Unreachable { .. } | WriteOutcome::Unknown { .. }) {
             self.answered_at = Some(now);
         }
-        let must_report = self.memory.on_written(id, outcome.clone(), now);
+        let must_report = self.memory.on_written(now, id, outcome.clone());
         if must_report && let WriteOutcome::Unknown { message } = outcome {
             warn!(object, action, error = message, "a write keeps failing; trying again later");
         }

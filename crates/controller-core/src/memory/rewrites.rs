@@ -45,7 +45,7 @@ pub(super) struct Rewrites(BTreeMap<(ObjectRef, &'static str), LastWrite>);
 
 impl Rewrites {
     /// Records a write that succeeded. True if it is the first one that had to wait.
-    pub(super) fn on_written(&mut self, object: &ObjectRef, write: &Write, now: Timestamp) -> bool {
+    pub(super) fn on_written(&mut self, now: Timestamp, object: &ObjectRef, write: &Write) -> bool {
         let aim = write.aim;
         let key = (object.clone(), aim.kind);
         let last = self.0.get(&key).filter(|last| last.aim == aim);

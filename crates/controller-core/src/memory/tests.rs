@@ -50,7 +50,7 @@ impl TestCluster {
     }
 
     fn answer(&mut self, id: ActionId, outcome: WriteOutcome, at: u64) {
-        self.memory.on_written(id, outcome, Timestamp::from_millis(at));
+        self.memory.on_written(Timestamp::from_millis(at), id, outcome);
     }
 
     fn show(&mut self, change: impl FnOnce(&mut Service)) {
@@ -138,7 +138,7 @@ fn write_that_keeps_failing_is_reported_with_the_message_of_the_server() {
     for at in (0..6).map(|attempt| attempt * 100_000) {
         let id = cluster.patch(at).expect("due");
         let failed = WriteOutcome::Unknown { message: "failed calling webhook (500)".to_owned() };
-        reported.push(cluster.memory.on_written(id, failed, Timestamp::from_millis(at)));
+        reported.push(cluster.memory.on_written(Timestamp::from_millis(at), id, failed));
         cluster.memory.on_relisted(Timestamp::from_millis(at + 50_000));
         let events = cluster.memory.take_events();
         assert_eq!(events.iter().any(|event| event.message.contains("webhook")), at == 200_000, "{events:?}");

@@ -363,7 +363,7 @@ fn bgp_peer_is_written_at_a_bounded_rate() {
                 && matches!(patch.object, ObjectRef::BgpPeer(_))
             {
                 written_at.push(second);
-                memory.on_written(planned.id, WriteOutcome::Written { version: patch.version }, seconds(second));
+                memory.on_written(seconds(second), planned.id, WriteOutcome::Written { version: patch.version });
             }
         }
     }

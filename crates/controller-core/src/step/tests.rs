@@ -45,7 +45,7 @@ fn eip_patches(step: &Step) -> Vec<EipPatch> {
 /// Answers every action of a step with success at the next version.
 fn all_written(step: &Step, memory: &mut Memory, version: u64, now: Timestamp) {
     for planned in &step.actions {
-        memory.on_written(planned.id, written(version), now);
+        memory.on_written(now, planned.id, written(version));
     }
 }
 
@@ -286,7 +286,7 @@ fn finalizer_of_openelb_is_removed_after_the_status_write() {
     assert_eq!(event.object.to_string(), "Eip a");
     assert_eq!(event.reason, "TakenOver");
 
-    memory.on_written(second.actions[0].id, refused("no"), seconds(2));
+    memory.on_written(seconds(2), second.actions[0].id, refused("no"));
     assert!(
         step(&snapshot, &mut memory, Timestamp::from_millis(1101))
             .actions
@@ -304,7 +304,7 @@ fn record_of_openelb_stays_until_each_service_has_its_address() {
     let first = step(&snapshot, &mut memory, seconds(1));
     assert_eq!(categories(&first), ["PatchService"]);
 
-    memory.on_written(first.actions[0].id, refused("no"), seconds(1));
+    memory.on_written(seconds(1), first.actions[0].id, refused("no"));
     let again = step(&snapshot, &mut memory, seconds(2));
     let patch = service_patches(&again).remove("n/s").expect("a retry");
     assert_eq!(
@@ -351,7 +351,7 @@ fn finalizer_of_openelb_is_removed_from_bgp_objects() {
     assert_eq!(object.to_string(), "BgpConf default");
     assert_eq!(*version, ResourceVersion(1));
     assert!(step(&snapshot, &mut memory, seconds(1)).actions.is_empty(), "one write at a time on one object");
-    memory.on_written(*id, written(2), seconds(1));
+    memory.on_written(seconds(1), *id, written(2));
     let (name, mut without) = conf("default", false);
     Arc::make_mut(&mut without).version = ResourceVersion(2);
     snapshot.bgp_confs.insert(name, without);
@@ -396,7 +396,7 @@ fn faults_of_bgp_objects_become_conditions() {
     assert_eq!(condition.reason, "FieldIgnored");
     assert_eq!(condition.message, "metadata.name: only default is used");
 
-    memory.on_written(*id, written(2), seconds(1));
+    memory.on_written(seconds(1), *id, written(2));
     let mut shown = (*snapshot.bgp_confs["other"]).clone();
     (shown.version, shown.conditions) = (ResourceVersion(2), conditions);
     snapshot.bgp_confs.insert("other".to_owned(), Arc::new(shown.clone()));
@@ -422,9 +422,9 @@ fn refused_status_of_a_bgp_object_gets_an_event_with_the_message() {
     let write = step(&snapshot, &mut memory, seconds(1)).actions.remove(0);
 
     memory.on_written(
+        seconds(1),
         write.id,
         WriteOutcome::Refused { code: 403, message: "denied by freeze".to_owned() },
-        seconds(1),
     );
     let next = step(&snapshot, &mut memory, seconds(1));
     let [Planned { action: Action::Emit(event), .. }] = &next.actions[..] else { panic!("{next:?}") };
@@ -456,7 +456,7 @@ fn one_refused_service_stops_no_other() {
                 snapshot.services.insert(patch.id.clone(), Arc::new(after));
                 WriteOutcome::Written { version }
             };
-            memory.on_written(planned.id, outcome, now);
+            memory.on_written(now, planned.id, outcome);
         }
     }
 

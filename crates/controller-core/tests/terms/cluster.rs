@@ -278,7 +278,7 @@ impl Cluster {
                 }
                 // This test ignores Events. The Eip's status is no input after ironlb has written to it.
                 _ => {
-                    leader.memory.on_written(planned.id, not_sent(), now);
+                    leader.memory.on_written(now, planned.id, not_sent());
                 }
             }
         }
@@ -332,7 +332,7 @@ impl Cluster {
         }
         let Request { id, outcome, .. } = leader.requests.remove(which);
         let now = Timestamp::ZERO + TIME_BETWEEN_STEPS * self.clock;
-        leader.memory.on_written(id, outcome.unwrap_or(not_sent()), now);
+        leader.memory.on_written(now, id, outcome.unwrap_or(not_sent()));
         true
     }
 
@@ -347,9 +347,9 @@ impl Cluster {
             leader.late_writes.push(LateWrite { patch, made, outlives_wait: false });
         }
         leader.memory.on_written(
+            Timestamp::ZERO + TIME_BETWEEN_STEPS * self.clock,
             id,
             WriteOutcome::Unknown { message: String::new() },
-            Timestamp::ZERO + TIME_BETWEEN_STEPS * self.clock,
         );
         true
     }

@@ -43,9 +43,9 @@ fn settle(snapshot: &mut Snapshot) -> (Step, Vec<Event>) {
             let Action::PatchService(patch) = &planned.action else { continue };
             snapshot.services.insert(patch.id.clone(), Arc::new(patched(&before[&patch.id], patch, WallTime(1))));
             memory.on_written(
+                Timestamp::ZERO,
                 planned.id,
                 ironlb_model::WriteOutcome::Written { version: patch.version },
-                Timestamp::ZERO,
             );
         }
         if snapshot.services == before {

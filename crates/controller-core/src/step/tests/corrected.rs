@@ -248,7 +248,7 @@ fn sharer_waits_for_a_decision_in_flight() {
     let mut memory = memory();
     site.report("n1").ready = false;
     let stays = step(&site.0, &mut memory, seconds(0));
-    memory.on_written(stays.actions[0].id, not_sent(), seconds(0));
+    memory.on_written(seconds(0), stays.actions[0].id, not_sent());
 
     site.report("n1").ready = true;
     assert!(service_patches(&step(&site.0, &mut memory, seconds(1))).is_empty());

@@ -270,13 +270,13 @@ impl Simulation {
                 unknown
             }
         };
-        self.memory.on_written(id, outcome, self.now);
+        self.memory.on_written(self.now, id, outcome);
         Ok(())
     }
 
     fn answer(&mut self) {
         if let Some((id, outcome)) = self.answers.pop_front() {
-            self.memory.on_written(id, outcome, self.now);
+            self.memory.on_written(self.now, id, outcome);
         }
     }
 
