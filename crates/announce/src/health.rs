@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ironlb_model::{Carrier, Health, IpFamily, NodeName, NodeSet, Service, Timestamp, seeded_fnv};
+use ironlb_model::{Carrier, Health, IpFamily, NodeName, NodeSet, Served, Service, Timestamp, seeded_fnv};
 
 use crate::vips::Vip;
 use crate::{LocalView, Memory};
@@ -164,7 +164,7 @@ impl Vip<'_> {
     /// An endpoint on an unknown node counts. All nodes are known while a node is unhealthy.
     fn has_endpoint_besides(&self, is_ignored: impl Fn(&NodeName) -> bool) -> bool {
         let family = IpFamily::of(self.address);
-        let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| *endpoints);
+        let mut all = self.holders.served.iter().filter_map(|Served { endpoints, .. }| *endpoints);
         self.holders.is_served_without_endpoints
             || all.any(|reduced| match reduced.on_nodes() {
                 Some(endpoints) => endpoints.any_usable_besides(family, &is_ignored),
@@ -173,7 +173,7 @@ impl Vip<'_> {
     }
 
     fn has_endpoint_on(&self, node: &NodeName) -> bool {
-        let mut all = self.holders.served.iter().filter_map(|(_, endpoints)| (*endpoints)?.on_nodes());
+        let mut all = self.holders.served.iter().filter_map(|Served { endpoints, .. }| (*endpoints)?.on_nodes());
         all.any(|endpoints| endpoints.usable_on(node, IpFamily::of(self.address)))
     }
 }

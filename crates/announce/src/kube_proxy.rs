@@ -52,18 +52,17 @@ pub(crate) fn update_waits(
                 if is_announced || memory.follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
             before.get(&(vip.address, address.port())).copied().unwrap_or(initial)
         };
-        let is_served_here =
-            |&(service, endpoints): &Served<'_>| match health_check_address(node, (service, endpoints), vip.address) {
-                Some(address) => state_of(address) == Proxied::Served,
-                None => service.traffic_policy == TrafficPolicy::Cluster,
-            };
+        let is_served_here = |served: &Served<'_>| match health_check_address(node, *served, vip.address) {
+            Some(address) => state_of(address) == Proxied::Served,
+            None => served.service.traffic_policy == TrafficPolicy::Cluster,
+        };
 
-        for &(service, endpoints) in &vip.holders.served {
-            let Some(address) = health_check_address(node, (service, endpoints), vip.address) else { continue };
+        for served in &vip.holders.served {
+            let Some(address) = health_check_address(node, *served, vip.address) else { continue };
             let mut state = state_of(address);
             if let Proxied::WaitsSince(since) = state {
                 let probe = ProxyProbe { address, since };
-                let pods = endpoints.and_then(ReducedEndpoints::on_nodes);
+                let pods = served.endpoints.and_then(ReducedEndpoints::on_nodes);
                 let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, pods, &candidates, view)) {
                     (Some(ProxyAnswer::Serves), _) => Duration::ZERO,
                     (Some(ProxyAnswer::NotYet), OtherNodes::Serve) => LONGEST_WAIT,
@@ -131,7 +130,7 @@ fn other_nodes_in_bgp(vip: &Vip<'_>, eip: &Eip, own: &Candidate<'_>, all: &[Cand
 ///
 /// kube-proxy counts only ready endpoints, and has one server for each family. A terminating endpoint was ready before,
 /// so kube-proxy knows it already.
-fn health_check_address(node: &Node, (service, endpoints): Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
+fn health_check_address(node: &Node, Served { service, endpoints }: Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
     if service.traffic_policy != TrafficPolicy::Local {
         return None;
     }

@@ -1,6 +1,6 @@
 //! Which Services of a vip the announcing nodes cannot serve. [`Holders`](ironlb_model::Holders) has the rule.
 
-use ironlb_model::{IpFamily, NodeName, NodeSet, ReducedEndpoints, Service, TrafficPolicy};
+use ironlb_model::{IpFamily, NodeName, NodeSet, ReducedEndpoints, Served, Service, TrafficPolicy};
 
 use crate::WithholdCause;
 use crate::candidates::Candidates;
@@ -31,7 +31,7 @@ pub(crate) fn unserved(candidates: &Candidates<'_>, vip: &Vip<'_>, announcing: &
 pub(crate) fn without_pod_on(owner: &NodeName, vip: &Vip<'_>, is_elected: bool) -> Vec<WithholdCause> {
     let family = IpFamily::of(vip.address);
     let mut causes = Vec::new();
-    for (service, endpoints) in &vip.holders.served {
+    for Served { service, endpoints } in &vip.holders.served {
         let needs_pod = service.traffic_policy == TrafficPolicy::Local && !service.is_always_announced;
         let on_nodes = endpoints.and_then(ReducedEndpoints::on_nodes);
         if !needs_pod || on_nodes.is_some_and(|all| all.serves_on(owner, family)) {

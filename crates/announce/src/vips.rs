@@ -30,7 +30,7 @@ pub struct Vip<'a> {
 impl Vip<'_> {
     /// True if the vip is new, and none of its Services has asked for this address.
     pub(crate) fn is_new_without_request(&self) -> bool {
-        self.is_new && !self.holders.served.iter().any(|(service, _)| service.asks_for(self.address))
+        self.is_new && !self.holders.served.iter().any(|Served { service, .. }| service.asks_for(self.address))
     }
 
     /// True if Layer 2 decides on the vip. It also gives the reason for a vip without an Eip.
@@ -59,7 +59,8 @@ pub fn awaited<'a>(snapshot: &'a Snapshot, vips: &[Vip<'_>]) -> Vec<Vip<'a>> {
     let mut holders = Vec::new();
     for (address, service) in snapshot.foreign_addresses() {
         if vips.binary_search_by_key(&address, |vip| vip.address).is_err() {
-            holders.push((address, (service, snapshot.endpoints.get(&service.id).map(Arc::as_ref))));
+            holders
+                .push((address, Served { service, endpoints: snapshot.endpoints.get(&service.id).map(Arc::as_ref) }));
         }
     }
     if holders.is_empty() {
@@ -90,7 +91,7 @@ fn holders(snapshot: &Snapshot) -> Vec<(IpAddr, Served<'_>)> {
             all_endpoints.next();
         }
         let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
-        holders.extend(service.vips(&snapshot.settings).map(|address| (address, (service.as_ref(), endpoints))));
+        holders.extend(service.vips(&snapshot.settings).map(|address| (address, Served { service, endpoints })));
     }
 
     holders.sort_by_key(|(address, _)| *address);
@@ -117,11 +118,11 @@ fn vip_of<'a>(
 ) -> Option<Vip<'a>> {
     let (address, _) = *holders.first()?;
     // The controller writes the Services of a shared address one by one. While they differ, the address is announced.
-    if holders.iter().all(|(_, (service, _))| service.past.marks(address).is_hidden) {
+    if holders.iter().all(|(_, served)| served.service.past.marks(address).is_hidden) {
         return None;
     }
     let holders = Holders::new(IpFamily::of(address), holders.iter().map(|(_, served)| *served).collect());
-    let (service, _) = *holders.served.first()?;
+    let Served { service, .. } = *holders.served.first()?;
 
     // A vip outlives its Eip, with the last settings that this speaker has seen.
     let current_eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
@@ -132,7 +133,8 @@ fn vip_of<'a>(
 
     // The deletion of an Eip must not take an address from another host.
     let is_enforced = known_eip.as_deref().is_none_or(|eip| eip.conflict_detection == ConflictDetection::Enforce);
-    let is_new = is_enforced && holders.served.iter().all(|(service, _)| service.past.marks(address).is_unannounced);
+    let is_new =
+        is_enforced && holders.served.iter().all(|Served { service, .. }| service.past.marks(address).is_unannounced);
     Some(Vip {
         address,
         service,
@@ -146,7 +148,7 @@ fn vip_of<'a>(
 
 /// True if the kernel of a node answers for the address on purpose, or if other software announces it.
 fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&Eip>, snapshot: &Snapshot) -> bool {
-    let was_on_node = served.iter().any(|(service, _)| service.past.trusted.was_on_node);
+    let was_on_node = served.iter().any(|Served { service, .. }| service.past.trusted.was_on_node);
     if snapshot.node_with(address, eip, was_on_node).is_some() {
         return true;
     }
@@ -154,7 +156,7 @@ fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&E
     match eip {
         Some(eip) => eip.is_external(),
         // The deletion of an Eip that only allocates must not start an announcement.
-        None => served.first().is_some_and(|(service, _)| service.past.trusted.was_external),
+        None => served.first().is_some_and(|Served { service, .. }| service.past.trusted.was_external),
     }
 }
 
@@ -258,7 +260,7 @@ mod tests {
         let services: Vec<Service> = (1..65_000).map(|n| with_port(n, n)).chain([with_port(65_000, 7)]).collect();
 
         let Holders { served, clashes, .. } =
-            Holders::new(IpFamily::V4, services.iter().map(|service| (service, None)).collect());
+            Holders::new(IpFamily::V4, services.iter().map(|service| Served { service, endpoints: None }).collect());
 
         let [(service, older, _)] = clashes.as_slice() else { panic!("{clashes:?}") };
         assert_eq!(served.len(), 64_999);

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 
 use ironlb_model::well_known::annotation::DRAIN;
 use ironlb_model::{
-    Eip, ExcludeLabel, Holders, IpFamily, Nic, NicChoice, Node, NodeIndex, Pools, ReducedEndpoints, Role, Service,
-    Snapshot, SpeakerReport, TrafficPolicy,
+    Eip, ExcludeLabel, Holders, IpFamily, Nic, NicChoice, Node, NodeIndex, Pools, ReducedEndpoints, Role, Served,
+    Service, Snapshot, SpeakerReport, TrafficPolicy,
 };
 
 use crate::failed_nodes::failure_of;
@@ -90,7 +90,7 @@ impl OwnedVip<'_> {
         let all: Vec<_> = services.iter().map(|one| (*one, endpoints_of(one))).collect();
         let are_pods_unknown =
             all.iter().any(|(one, endpoints)| one.traffic_policy == TrafficPolicy::Local && endpoints.is_none());
-        let served = all.iter().map(|(one, endpoints)| (*one, endpoints.as_ref()));
+        let served = all.iter().map(|(one, endpoints)| Served { service: one, endpoints: endpoints.as_ref() });
         let holders = Holders::new(IpFamily::of(self.address), served.collect());
         let index = NodeIndex::new(self.snapshot.nodes.keys());
         // A later Service never holds a shared vip on a drained node.

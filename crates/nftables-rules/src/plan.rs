@@ -7,7 +7,8 @@ use std::net::IpAddr;
 
 use ironlb_announce::{Memory, Vip, awaited, other_proxy, vips};
 use ironlb_model::{
-    AddressRange, Closed, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, is_link_local,
+    AddressRange, Closed, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, Served,
+    is_link_local,
 };
 
 use crate::draining::Rings;
@@ -134,7 +135,8 @@ impl RuleInputs<'_> {
     fn retried_vips(&self, vips: &[Vip<'_>], family: IpFamily) -> Vec<IpAddr> {
         let mut retried = Vec::new();
         for vip in vips {
-            let mut placements = vip.holders.served.iter().filter_map(|(service, _)| self.placements.get(&service.id));
+            let mut placements =
+                vip.holders.served.iter().filter_map(|Served { service, .. }| self.placements.get(&service.id));
             if placements.any(|placement| placement.retried.contains(&family)) {
                 retried.push(vip.address);
             }
@@ -218,7 +220,7 @@ fn first_address(nics: &[&Interface], family: IpFamily) -> Option<IpAddr> {
 fn closed_ports(vips: &[Vip<'_>]) -> Option<Closed> {
     let mut closed = Closed::default();
     for vip in vips {
-        let services = vip.holders.served.iter().map(|(service, _)| service);
+        let services = vip.holders.served.iter().map(|Served { service, .. }| service);
         let closing: Vec<_> = services.filter(|service| service.is_closed(IpFamily::of(vip.address))).collect();
         let has_room = closed.ports.len() < MAX_ELEMENTS;
         let fits = has_room && !closing.iter().any(|service| service.may_have_unread_ports());
@@ -237,10 +239,12 @@ fn allowed_sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
     let mut sources = BTreeMap::new();
     let mut room = MAX_ELEMENTS;
     for vip in vips {
-        if vip.holders.served.iter().any(|(service, _)| service.admits_all_clients(IpFamily::of(vip.address))) {
+        if vip.holders.served.iter().any(|Served { service, .. }| service.admits_all_clients(IpFamily::of(vip.address)))
+        {
             continue;
         }
-        let ranges = vip.holders.served.iter().flat_map(|(service, _)| service.source_ranges.iter().flatten());
+        let ranges =
+            vip.holders.served.iter().flat_map(|Served { service, .. }| service.source_ranges.iter().flatten());
         let ranges = ranges.filter(|range| range.addr().is_ipv4() == vip.address.is_ipv4());
         let ranges: Vec<Prefix> = ranges.copied().take(room).collect();
         room -= ranges.len();

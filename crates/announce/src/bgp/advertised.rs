@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, IpFamily, NodeName, NodeSet, PodKey, Role, ServiceId, Timestamp};
+use ironlb_model::{Eip, IpFamily, NodeName, NodeSet, PodKey, Role, Served, ServiceId, Timestamp};
 
 use super::SHUTDOWN_WAIT;
 use super::identity::{default_conf, rack_of};
@@ -338,7 +338,7 @@ fn nodes_without_session(
 
 /// The number of pods on this node that can take a connection to the vip. Services that share the vip may share pods.
 fn weight(view: &LocalView, vip: &Vip<'_>) -> u32 {
-    let endpoints = vip.holders.served.iter().filter_map(|(_, endpoints)| (*endpoints)?.on_nodes());
+    let endpoints = vip.holders.served.iter().filter_map(|Served { endpoints, .. }| (*endpoints)?.on_nodes());
     let pods: BTreeSet<PodKey> =
         endpoints.flat_map(|all| all.usable_pods(&view.node, IpFamily::of(vip.address))).collect();
     // A replaced pod is not counted, and routers may ignore a route with the weight 0, or all weights.

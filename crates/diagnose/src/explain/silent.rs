@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_ipam::Vip;
 use ironlb_model::{
-    Eip, Holders, IpFamily, Node, NodeName, NodeRank, Reason, ReducedEndpoints, Service, Snapshot, TrafficPolicy,
-    WithheldVip,
+    Eip, Holders, IpFamily, Node, NodeName, NodeRank, Reason, ReducedEndpoints, Served, Service, Snapshot,
+    TrafficPolicy, WithheldVip,
 };
 
 use crate::announcers::Announcers;
@@ -118,15 +118,15 @@ impl<'a> ObstacleSearch<'a> {
         let all = snapshot.services.values().filter(|one| one.vips(&snapshot.settings).any(|held| held == vip.address));
         let endpoints_of = |one: &Service| snapshot.endpoints.get(&one.id).cloned().map(ReducedEndpoints::Nodes);
         let all: Vec<_> = all.map(|one| (one.as_ref(), endpoints_of(one))).collect();
-        let served = all.iter().map(|(one, endpoints)| (*one, endpoints.as_ref()));
+        let served = all.iter().map(|(one, endpoints)| Served { service: one, endpoints: endpoints.as_ref() });
         let holders = Holders::new(IpFamily::of(vip.address), served.collect());
         // The command reads only the slices of one namespace.
-        let may_be_hidden = holders.served.iter().any(|(other, endpoints)| {
+        let may_be_hidden = holders.served.iter().any(|Served { service: other, endpoints }| {
             other.id != service.id && other.traffic_policy == TrafficPolicy::Local && endpoints.is_none()
         });
 
         let mut by_endpoints = BTreeMap::new();
-        if holders.served.iter().any(|(one, endpoints)| one.id == service.id && endpoints.is_some()) {
+        if holders.served.iter().any(|Served { service: one, endpoints }| one.id == service.id && endpoints.is_some()) {
             by_endpoints = endpoint_obstacles(snapshot, &holders, service, |node| {
                 obstacle(snapshot, node, eip, protocol).is_none()
             });

@@ -10,8 +10,14 @@ use crate::{
     DrainCause, Endpoints, IpFamily, Node, NodeIndex, NodeName, NodeSet, Port, ReducedEndpoints, Service, TrafficPolicy,
 };
 
-/// A Service and its endpoints.
-pub type Served<'a> = (&'a Service, Option<&'a ReducedEndpoints>);
+/// A holder of a vip.
+#[derive(Debug, Clone, Copy)]
+pub struct Served<'a> {
+    /// The Service.
+    pub service: &'a Service,
+    /// `None` if the Service has no EndpointSlice.
+    pub endpoints: Option<&'a ReducedEndpoints>,
+}
 
 /// The Services that have one vip.
 ///
@@ -34,16 +40,16 @@ impl<'a> Holders<'a> {
     /// same time, and users change ports. Then the Service that got the address first is served.
     #[must_use]
     pub fn new(family: IpFamily, mut served: Vec<Served<'a>>) -> Self {
-        let is_served_without_endpoints = served.iter().all(|(service, endpoints)| {
+        let is_served_without_endpoints = served.iter().all(|Served { service, endpoints }| {
             service.is_always_announced && !endpoints.is_some_and(|all| all.any_usable(family))
         });
 
         let mut clashes = Vec::new();
         if served.len() > 1 {
-            served.sort_by(|(a, _), (b, _)| a.compare_allocation_time(b));
-            served.dedup_by_key(|(service, _)| &service.id);
+            served.sort_by(|Served { service: a, .. }, Served { service: b, .. }| a.compare_allocation_time(b));
+            served.dedup_by_key(|Served { service, .. }| &service.id);
             let mut users: BTreeMap<Port, &Service> = BTreeMap::new();
-            served.retain(|&(service, _)| {
+            served.retain(|&Served { service, .. }| {
                 let clash = service.ports.iter().find_map(|port| Some((service, *users.get(port)?, *port)));
                 if clash.is_none() {
                     users.extend(service.ports.iter().map(|port| (*port, service)));
@@ -74,7 +80,10 @@ impl<'a> Holders<'a> {
     }
 
     fn local_endpoints(&self) -> impl Iterator<Item = &'a Endpoints> {
-        self.served.iter().filter(|served| is_local(served)).filter_map(|(_, endpoints)| (*endpoints)?.on_nodes())
+        self.served
+            .iter()
+            .filter(|served| is_local(served))
+            .filter_map(|Served { endpoints, .. }| (*endpoints)?.on_nodes())
     }
 
     /// True if [`Endpoints::is_replaced_on`] holds for one of the `Local` Services.
@@ -117,7 +126,7 @@ impl<'a> Holders<'a> {
     /// The nodes that serve the oldest holder, and as many later ones as possible. Returns `None` if no able node has a
     /// pod of these Services.
     fn common_nodes(&self, nodes: &NodeIndex<'_>, choices: &Choices) -> Option<NodeSet> {
-        let (oldest, _) = self.served.first()?;
+        let Served { service: oldest, .. } = self.served.first()?;
         let mut common: Option<NodeSet> = None;
         for (service, serving) in self.nodes_by_service(nodes) {
             // The controller never separates Services that share already, so their consent may have ended.
@@ -138,7 +147,7 @@ impl<'a> Holders<'a> {
         &self,
         nodes: &'n NodeIndex<'_>,
     ) -> impl Iterator<Item = (&'a Service, Cow<'n, NodeSet>)> {
-        self.served.iter().filter_map(move |served @ (service, endpoints)| {
+        self.served.iter().filter_map(move |served @ Served { service, endpoints }| {
             let endpoints = endpoints.filter(|all| all.any_usable(self.family))?;
             if !is_local(served) {
                 return Some((*service, Cow::Borrowed(&nodes.all)));
@@ -148,7 +157,7 @@ impl<'a> Holders<'a> {
     }
 }
 
-fn is_local((service, _): &Served<'_>) -> bool {
+fn is_local(Served { service, .. }: &Served<'_>) -> bool {
     service.traffic_policy == TrafficPolicy::Local
 }
 
@@ -273,8 +282,8 @@ mod tests {
         let local = Service { traffic_policy: TrafficPolicy::Local, ..service(&[]) };
         let always = Service { is_always_announced: true, ..local.clone() };
 
-        let local = Holders::new(IpFamily::V4, vec![(&local, None)]);
-        let always = Holders::new(IpFamily::V4, vec![(&always, None)]);
+        let local = Holders::new(IpFamily::V4, vec![Served { service: &local, endpoints: None }]);
+        let always = Holders::new(IpFamily::V4, vec![Served { service: &always, endpoints: None }]);
 
         assert!(local.are_local());
         assert!(local.any_local());

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use ironlb_announce::{Snapshot, Vip, blocked_paths};
 use ironlb_model::{
-    BlockedPath, Eip, EipName, IpFamily, NamespaceName, NodeName, PathProbe, ProbeTag, SpeakerReport, Timestamp,
-    Transport, fnv,
+    BlockedPath, Eip, EipName, IpFamily, NamespaceName, NodeName, PathProbe, ProbeTag, Served, SpeakerReport,
+    Timestamp, Transport, fnv,
 };
 
 use super::ring::Rings;
@@ -244,7 +244,7 @@ struct VipGroup<'a> {
 
 impl<'a> VipGroup<'a> {
     fn add_targets(&mut self, vip: &Vip<'a>) {
-        for (service, _) in &vip.holders.served {
+        for Served { service, .. } in &vip.holders.served {
             for port in service.ports.iter().filter(|port| port.transport == Transport::Tcp) {
                 let targets = self.targets.entry(&service.id.namespace).or_default();
                 targets.push(SocketAddr::new(vip.address, port.number));

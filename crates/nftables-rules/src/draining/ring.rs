@@ -214,7 +214,7 @@ impl<'a> Rings<'a> {
 
     /// True if clients can reach a pod through this node, also one that terminates.
     fn serves(&self, node: &NodeName, vip: &Vip<'_>) -> bool {
-        let has_pod = |(service, _): &Served<'_>| {
+        let has_pod = |Served { service, .. }: &Served<'_>| {
             service.traffic_policy == TrafficPolicy::Cluster
                 || self.inputs.placements.get(&service.id).is_some_and(|placement| placement.has_local_pod_on(node))
         };
@@ -270,7 +270,7 @@ fn has_peer(inputs: &RuleInputs<'_>, node: &Node) -> bool {
 /// connection whose conntrack entry was lost. In all other cases kube-proxy drops the packet, or may choose the pod of
 /// a dead node.
 fn has_only_own_pods(vip: &Vip<'_>, node: &NodeName) -> bool {
-    vip.holders.served.iter().all(|(service, endpoints)| {
+    vip.holders.served.iter().all(|Served { service, endpoints }| {
         service.traffic_policy == TrafficPolicy::Local
             && endpoints
                 .and_then(ReducedEndpoints::on_nodes)

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ironlb_announce::Vip;
-use ironlb_model::{Endpoints, EndpointsMap, IpFamily, NodeName, PodAddress, Port, Service, ServiceId, TrafficPolicy};
+use ironlb_model::{
+    Endpoints, EndpointsMap, IpFamily, NodeName, PodAddress, Port, Served, Service, ServiceId, TrafficPolicy,
+};
 
 use crate::RuleInputs;
 
@@ -55,8 +57,9 @@ pub(super) fn candidates<'a>(vips: &[Vip<'a>], pods: &'a EndpointsMap) -> Vec<Ca
     let mut candidates = Vec::new();
     for vip in vips {
         let served = vip.holders.served.iter();
-        candidates
-            .extend(served.filter_map(|&(service, _)| Candidate::new(vip.address, service, pods.get(&service.id)?)));
+        candidates.extend(
+            served.filter_map(|&Served { service, .. }| Candidate::new(vip.address, service, pods.get(&service.id)?)),
+        );
     }
     candidates
 }
