@@ -2,14 +2,14 @@
 //!
 //! Each directory of `tests/fixtures/stored` has the output of `kubectl get` from one release.
 
-use ironlb_model::well_known::condition::{ANNOUNCED, ROUTE_RESTRICTIONS};
+use ironlb_model::well_known::condition::{ANNOUNCED, REQUESTED_EIP, ROUTE_RESTRICTIONS};
 use ironlb_model::{Service, ServiceSelection};
 use serde_json::{Value, from_value, to_value};
 
 use super::*;
 
 /// Each release, with its files.
-const STORED: [(&str, &[&str]); 2] = [
+const STORED: [(&str, &[&str]); 3] = [
     (
         "fac983ab",
         &[
@@ -20,6 +20,7 @@ const STORED: [(&str, &[&str]); 2] = [
         ],
     ),
     ("26036c01", &[include_str!("../../../../../tests/fixtures/stored/26036c01/objects.yaml")]),
+    ("47a02a26", &[include_str!("../../../../../tests/fixtures/stored/47a02a26/objects.yaml")]),
 ];
 
 /// The name and the objects of each release.
@@ -94,6 +95,10 @@ fn services<'a>(release: &str, objects: &'a [Value], site: &'a Snapshot) -> Vec<
         for field in condition(stored, ROUTE_RESTRICTIONS, "message").unwrap_or_default().split([' ', ';']) {
             assert!(message.contains(field), "{release}: {} lacks {field}: {message}", now.id);
         }
+        if let Some(named) = condition(stored, REQUESTED_EIP, "message") {
+            let before_replace = now.past.trusted.allocation_of(had[0]).and_then(|one| one.requested_eip);
+            assert_eq!(before_replace, Some(named.into()), "{release}: {}", now.id);
+        }
         (stored, now)
     };
     let all: Vec<_> = objects.iter().filter(|object| object["spec"]["type"] == "LoadBalancer").map(pair).collect();
@@ -130,6 +135,7 @@ fn stored_services_keep_their_addresses_records_and_marks() {
             for marks in now.addresses().map(|address| now.past.marks(address)) {
                 assert_eq!(marks.is_hidden, reason == "AddressHidden", "{name}");
                 assert_eq!(marks.is_unannounced, matches!(reason, "AddressHidden" | "AddressConflict"), "{name}");
+                assert!(marks.is_restored || now.id.name != "restored", "{name}");
             }
         }
     }
