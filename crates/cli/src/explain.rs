@@ -10,8 +10,8 @@ use std::net::IpAddr;
 
 use anyhow::{Context, bail};
 use ironlb_diagnose::{Explanation, explain_with, explain_without_searches};
+use ironlb_ipam::NotOurs;
 use ironlb_k8s::read_once::{EndpointsOf, leader, read_cluster, read_speaker_set};
-use ironlb_model::well_known::condition::ADDRESS_ASSIGNED;
 use ironlb_model::{Condition, ExcludeLabel, Leader, Missing, Part, Pools, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running, Unreachable};
@@ -49,8 +49,9 @@ pub(crate) struct Page<'a> {
 impl Page<'_> {
     /// True if all objects could be read that decide about addresses. If not, the decision is not known here.
     pub(crate) fn is_decided(&self) -> bool {
-        let has_other_settings = self.is_served_by_conditions() && self.explanation.verdict.ours.is_err();
-        !self.lacks(Part::Services) && !self.lacks(Part::Eips) && !self.lacks(Part::Namespaces) && !has_other_settings
+        let depends_on_unknown_settings = self.explanation.verdict.ours.is_err() && self.why_not_ours().is_none();
+        [Part::Services, Part::Eips, Part::Namespaces].iter().all(|part| !self.lacks(*part))
+            && !depends_on_unknown_settings
     }
 
     /// True if the reports of the speakers and the nodes could be read.
@@ -67,10 +68,12 @@ impl Page<'_> {
             .find(|condition| condition.kind == kind)
     }
 
-    /// True if only its conditions show that ironlb serves the Service, because the controller's settings are unknown.
-    pub(crate) fn is_served_by_conditions(&self) -> bool {
-        let service = &self.explanation.service;
-        self.running.missing.is_some() && !service.deleting && service.shown_condition(ADDRESS_ASSIGNED).is_some()
+    /// Why ironlb does not serve the Service. `None` also if that depends on settings that could not be read.
+    pub(crate) fn why_not_ours(&self) -> Option<NotOurs> {
+        let is_known = |why: &NotOurs| {
+            self.running.missing.is_none() || !matches!(why, NotOurs::OtherClass | NotOurs::NotAnnotated)
+        };
+        self.explanation.verdict.ours.err().filter(is_known)
     }
 
     pub(crate) fn lacks(&self, part: Part) -> bool {

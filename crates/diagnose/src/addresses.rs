@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ironlb_ipam::{ServiceVerdict, Vip, plan};
-use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
+use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{ConditionStatus, EipName, Missing, NodeName, Part, Reason, Service, ServiceId, Snapshot, WallTime};
 
 use crate::announcers::{ADVERTISED, Announcers};
@@ -131,9 +131,7 @@ fn shown_row(service: &Service, address: IpAddr) -> AddressRow {
         address,
         services: vec![service.id.clone()],
         eip: shown::eip(service, address),
-        is_outside_eip: service
-            .shown_condition(ADDRESS_ASSIGNED)
-            .is_some_and(|one| one.reason == Reason::AddressNotInEip),
+        is_outside_eip: shown::is_outside_eip(service, address),
         protocol: protocol.map(str::to_owned),
         owners: owners.into_iter().map(|node| (node, None)).collect(),
         advertisers: Vec::new(),

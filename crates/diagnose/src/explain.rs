@@ -163,7 +163,10 @@ fn vip_report(
         withheld: announcers.withheld(vip.address),
         conflict: overlay.conflicts.get(&vip.address).cloned(),
         before_reboot: before_reboot(snapshot, vip, announcers, exclude_label),
-        no_failover: announcers.causes.eip(vip).and_then(|eip| why_no_failover(snapshot, eip, vip.address)),
+        no_failover: announcers
+            .causes
+            .eip(vip)
+            .and_then(|eip| why_no_failover(snapshot, eip, vip.address, exclude_label)),
         vip: vip.clone(),
     }
 }

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Condition, Controller, Leader, Missing, NodeName, ObjectRef, OtherLoadBalancer, Part, PodState, Reason,
-    ServiceDetails, ServiceId, SessionError, Severity, SpeakerSet,
+    Condition, Controller, ExcludeLabel, Leader, Missing, NodeName, ObjectRef, OtherLoadBalancer, Part, PodState,
+    Reason, ServiceDetails, ServiceId, SessionError, Severity, SpeakerSet,
 };
 
 /// What a finding is about.
@@ -174,6 +174,11 @@ impl Installation {
     /// Why the status of an object was not written. Empty if that is not known.
     pub(crate) fn refusal_of(&self, object: &ObjectRef) -> &str {
         self.refusals.get(object).map_or("", String::as_str)
+    }
+
+    /// The setting of the speakers, or else the default.
+    pub(crate) fn exclude_label(&self) -> ExcludeLabel {
+        self.daemon_set.as_ref().map_or_default(|set| ExcludeLabel::from_arguments(&set.arguments))
     }
 
     /// True if all these parts could be read.

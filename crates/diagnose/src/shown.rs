@@ -39,3 +39,12 @@ pub(crate) fn eip(service: &Service, address: IpAddr) -> Option<EipName> {
     let label = format!("{address} from Eip ");
     message.split([',', ';']).find_map(|part| part.trim_start().strip_prefix(&label)).map(EipName::from)
 }
+
+/// True if the message of `AddressAssigned` says that no Eip would allocate this address. Its reason cannot show that,
+/// because it names only the first problem of all addresses.
+pub(crate) fn is_outside_eip(service: &Service, address: IpAddr) -> bool {
+    let message = service.shown_condition(ADDRESS_ASSIGNED).map_or("", |shown| &shown.message);
+    [format!("; {address} is no longer in "), format!(" excludes {address}, ")]
+        .iter()
+        .any(|text| message.contains(text))
+}

@@ -42,7 +42,7 @@ fn service(page: &Page<'_>, is_alone: bool) -> Value {
 
     json!({
         "service": explanation.service.id.to_string(),
-        "served": explanation.verdict.ours.is_ok() || page.is_served_by_conditions(),
+        "served": explanation.verdict.ours.is_ok() || (page.why_not_ours().is_none() && explanation.service.past.trusted.has_conditions),
         "servedMessage": words::served(page),
         "requests": words::requests(&explanation.service),
         "ports": explanation.service.ports.iter().map(ToString::to_string).collect::<Vec<_>>(),

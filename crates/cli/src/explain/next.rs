@@ -14,9 +14,7 @@ pub(super) const NOTHING: &str = "nothing";
 /// What the user can do next. The most urgent step is first. Never empty.
 pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     let mut steps = Vec::new();
-    if let Err(why) = page.explanation.verdict.ours
-        && !page.is_served_by_conditions()
-    {
+    if let Some(why) = page.why_not_ours() {
         steps.extend(opt_in_advice(why, page));
     } else {
         steps.extend(controller_advice(page));
@@ -120,7 +118,8 @@ fn shown_address_problem(service: &Service) -> Option<String> {
         return Some(step.to_owned());
     };
     if Reason::named(reason).severity() == Severity::Info {
-        return incomplete_source_ranges(service, service.past.trusted.was_served);
+        // The addresses come first. A missing second family and the warning about source ranges change no reason.
+        return message.split_once("; ").map(|(_, notes)| notes.to_owned());
     }
     Some(format!("{reason}: {message}"))
 }

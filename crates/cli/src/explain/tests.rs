@@ -444,12 +444,15 @@ fn next_step_of_a_member_is_in_the_conditions() {
     let refused = format!("conditions: [{}]", condition("AddressAssigned", "False", "QuotaExceeded", "delete one"));
     let silent = condition("Announced", "False", "NoEndpoints", "check the pods");
     let silent = HELD.replace("conditions: [", &format!("conditions: [{silent}, "));
+    let half = HELD.replace("10.0.0.1 from Eip pool", "'10.0.0.1 from Eip pool; no IPv6 address: the pool is full'");
     for (spec, status, step) in [
         ("", refused.as_str(), "QuotaExceeded: delete one"),
         (", loadBalancerClass: set.in/the-chart", &refused, "QuotaExceeded: delete one"),
         ("", &silent, "NoEndpoints: check the pods"),
         (", loadBalancerClass: set.in/the-chart", &silent, "NoEndpoints: check the pods"),
+        ("", &half, "no IPv6 address: the pool is full"),
         ("", "", "ironlb has written no condition"),
+        (", loadBalancerClass: set.in/the-chart", "", "ironlb has written no condition"),
     ] {
         let text = page_for_member(&objects(&[web("", spec, status)]));
 

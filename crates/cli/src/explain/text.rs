@@ -130,8 +130,8 @@ fn vip(report: &VipReport) -> String {
 /// Whether and where the addresses are announced.
 fn announced(page: &Page<'_>) -> Vec<(Tone, String)> {
     let Some(Condition { status, reason, message, .. }) = page.condition(ANNOUNCED) else {
-        let text = match page.explanation.verdict.ours {
-            Err(why) if !page.is_served_by_conditions() => format!("not by ironlb: {}", words::not_ours(why, page)),
+        let text = match page.why_not_ours() {
+            Some(why) => format!("not by ironlb: {}", words::not_ours(why, page)),
             _ if page.explanation.service.ingress.is_empty() => "no".to_owned(),
             _ => "not by ironlb".to_owned(),
         };

@@ -11,14 +11,13 @@ use crate::explain::Page;
 pub(crate) fn served(page: &Page<'_>) -> String {
     let service = &page.explanation.service;
     let settings = &page.running.settings;
-    if page.is_served_by_conditions() {
-        return "yes: it has ironlb's conditions".to_owned();
-    }
-    if page.running.missing.is_some() && page.explanation.rule == SelectionRule::Selection {
-        return "unknown: that depends on the controller's settings".to_owned();
-    }
-    if let Err(why) = page.explanation.verdict.ours {
+    if let Some(why) = page.why_not_ours() {
         return format!("no: {}", not_ours(why, page));
+    }
+    if page.running.missing.is_some() {
+        let has_conditions = service.past.trusted.has_conditions;
+        let text = if has_conditions { "yes: it has ironlb's conditions" } else { "unknown: it has no condition yet" };
+        return text.to_owned();
     }
     if service.opt_in == OptIn::Mistaken && service.load_balancer_class.is_none() {
         return format!("yes: it has an address from ironlb, although annotation {} is misspelled", annotation::OPT_IN);

@@ -27,6 +27,11 @@ fn site() -> Snapshot {
         report.taken.insert(ip("10.0.0.1"), Taken { since: WallTime(60), cause: None });
     }
 
+    with_conditions(site)
+}
+
+/// The site after the controller has written the conditions.
+fn with_conditions(mut site: Snapshot) -> Snapshot {
     let written: Vec<Service> = (planned(&site).services.iter())
         .map(|ServiceVerdict { service, verdict }| {
             let (assigned, announced) = service_conditions(service, verdict, &Announcers::new(&site));
@@ -96,16 +101,20 @@ fn tenant_gets_its_rows_from_the_conditions() {
 
 #[test]
 fn address_outside_the_range_of_its_eip_is_marked_also_for_a_tenant() {
-    let held = [("n/inside", "10.0.0.1"), ("n/outside", "10.0.0.9")];
-    let services = held.map(|(id, address)| with_reason(service(id).holds(&[address]), "Assigned", 1));
-    let mut site = snapshot(&[eip("lan", "10.0.0.1-10.0.0.2")], &services);
-    let outside = |site: &Snapshot, missing: &[Missing]| -> Vec<IpAddr> {
-        addresses(site, missing).iter().filter(|row| row.is_outside_eip).map(|row| row.address).collect()
-    };
-    assert_eq!(outside(&site, &[]), ips(&["10.0.0.9"]));
+    let held = |id, addresses: &[&str]| service(id).holds(addresses).with(|one| one.past.record = record(addresses));
+    let services = [
+        held("n/inside", &["10.0.0.1"]),
+        held("n/excluded", &["10.0.0.2"]),
+        held("n/refused", &["10.0.0.8"]).requested(&["10.0.0.1"]),
+        held("n/half", &["10.0.0.9", "fd00::1"]).dual(ironlb_model::FamilyPolicy::PreferDualStack),
+    ];
+    let lan = eip("lan", "10.0.0.1-10.0.0.2").with(|lan| lan.pool = eip("lan", "10.0.0.1").pool);
+    let site = with_conditions(snapshot(&[lan, eip("six", "fd00::1")], &services));
+    let of_tenant = Snapshot { services: site.services.clone(), ..Snapshot::default() };
+    let refused = [Missing { part: Part::Eips, error: String::new(), is_forbidden: true, is_not_found: false }];
 
-    let [inside, kept] = services;
-    site = snapshot(&[], &[inside, with_reason(kept, "AddressNotInEip", 1)]);
-    let refused = Missing { part: Part::Eips, error: String::new(), is_forbidden: true, is_not_found: false };
-    assert_eq!(outside(&site, &[refused]), ips(&["10.0.0.9"]));
+    for rows in [addresses(&site, &[]), addresses(&of_tenant, &refused)] {
+        let outside: Vec<IpAddr> = rows.iter().filter(|row| row.is_outside_eip).map(|row| row.address).collect();
+        assert_eq!(outside, ips(&["10.0.0.2", "10.0.0.8", "10.0.0.9"]));
+    }
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_model::well_known::condition::{ACCEPTED, READY};
-use ironlb_model::{Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot, subnets};
+use ironlb_model::{AddressRange, Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot, subnets};
 
 use crate::connections::other_default_interface;
 use crate::eip::ready::{check_interface, check_nodes, check_peers, check_sessions};
@@ -68,7 +68,8 @@ fn check_network(
     if let Err((reason, message)) = check_interface(snapshot, eip) {
         found.add(reason, object(eip), message);
     }
-    if let Some(message) = eip.span.ranges().iter().find_map(|range| why_no_failover(snapshot, eip, range.first())) {
+    let mut firsts = eip.span.ranges().iter().map(AddressRange::first);
+    if let Some(message) = firsts.find_map(|first| why_no_failover(snapshot, eip, first, ironlb.exclude_label())) {
         found.add(Reason::NoFailover, object(eip), message);
     }
 }

@@ -108,9 +108,8 @@ fn check_owned_addresses(
     let node = snapshot.nodes.get(&report.node);
     let Some(node) = node.filter(|node| node.cordoned || node.drain.is_some()) else { return };
     let is_drained = node.drain.is_some();
-    let exclude_label = ironlb.daemon_set.as_ref().map(|set| ExcludeLabel::from_arguments(&set.arguments));
 
-    for (handover, vips) in handovers(snapshot, report, exclude_label.unwrap_or_default()) {
+    for (handover, vips) in handovers(snapshot, report, ironlb.exclude_label()) {
         let mut state = format!("it keeps {}", named(vips.iter()));
         if handover == Handover::Possible && !is_drained {
             state += &format!(", because {}", why_addresses_stay(report, details));

@@ -41,6 +41,7 @@ fn only_node_with_the_interface_gets_a_warning_whose_advice_ends_it() {
     }
 
     let elsewhere = json!({"status": {"interfaces": [{"name": "eth0", "up": true, "prefixes": ["198.51.100.1/24"]}]}});
+    let down = json!({"status": {"interfaces": [{"name": "ens33", "up": false}]}});
     for Row { mut situation, advice, followed } in [
         Row {
             situation: eip(&json!({"interface": "ens33"})),
@@ -58,6 +59,11 @@ fn only_node_with_the_interface_gets_a_warning_whose_advice_ends_it() {
             followed: json!({"Node n1": annotated("192.0.2.0/24")}),
         },
         Row {
+            situation: json!({"Eip lan": {"spec": {"interface": "ens33"}}, "Speaker n1": down}),
+            advice: "interface ens33 of node n1 is down",
+            followed: json!({"Speaker n1": {"status": {"interfaces": [{"name": "ens33", "up": true}]}}}),
+        },
+        Row {
             situation: json!({"Speaker n1": elsewhere}),
             advice: "no other node has an address in a subnet of its interface ens33",
             followed: json!({"Speaker n1": {"status": {"interfaces": healthy()["Speaker n1"]["status"]["interfaces"]}}}),
@@ -73,7 +79,6 @@ fn only_node_with_the_interface_gets_a_warning_whose_advice_ends_it() {
 
 #[test]
 fn one_node_on_purpose_gets_no_warning() {
-    let down = json!({"status": {"interfaces": [{"name": "eth0", "up": false, "prefixes": ["192.0.2.1/24"]}]}});
     for patch in [
         json!({}),
         json!({"Eip lan": {"spec": {"interface": "ens33"}}, "Node n1": null, "Speaker n1": null}),
@@ -81,8 +86,22 @@ fn one_node_on_purpose_gets_no_warning() {
         eip(&json!({"interface": "ens33", "nodeSelector": {"matchLabels": {"edge": "yes"}}})),
         eip(&json!({"interface": "ens33", "protocol": "bgp"})),
         json!({"Service web": {"spec": {"externalTrafficPolicy": "Local"}}}),
-        json!({"Speaker n1": down}),
     ] {
         assert_eq!(warning(&patch), None, "{patch}");
+    }
+}
+
+#[test]
+fn node_that_the_exclude_label_bars_cannot_take_over() {
+    let mut patch = mixed(&eip(&json!({"interface": "ens33"})));
+    patch["Node n3"] = healthy()["Node n1"].clone();
+    patch["Node n3"]["metadata"] = json!({"labels": {"node.kubernetes.io/exclude-from-external-load-balancers": ""}});
+    patch["Speaker n3"] = patch["Speaker n2"].clone();
+
+    for (setting, is_alone) in [("strict", true), ("lastResort", false)] {
+        let mut facts = facts(&patch);
+        facts.installation.daemon_set.as_mut().unwrap().arguments = vec![format!("--exclude-label={setting}")];
+
+        assert_eq!(check_objects(&facts).iter().any(|one| one.reason == Reason::NoFailover), is_alone, "{setting}");
     }
 }
