@@ -46,7 +46,7 @@ spec:
       messageExpression: >-
         'spec.externalIPs lists ' + variables.taken[0] + ', which a Service in another namespace uses: remove the entry, and request '
         + 'the address with annotation ironlb.io/addresses if this Service should get it once it is free; to share it on other ports, '
-        + 'give both Services the same annotation ironlb.io/sharing-key, and ask an administrator to set spec.sharing of its Eip to Cluster'
+        + 'also give both Services the same annotation ironlb.io/sharing-key, and ask an administrator to set spec.sharing of its Eip to Cluster'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -7,7 +7,9 @@ use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
 use ironlb_model::well_known::annotation::{
     ADDRESSES, ALLOCATION, CALICO_ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SOURCE_RANGES,
 };
-use ironlb_model::{EipName, FamilyPolicy, IpFamily, OptIn, Port, Product, Record, Service, ServiceId, Sharing};
+use ironlb_model::{
+    EipName, FamilyPolicy, IpFamily, OptIn, Port, Product, Record, Service, ServiceId, Sharing, TrafficPolicy,
+};
 
 use super::{NotShared, OtherService, RefusalCause};
 use crate::requested::wanted_families;
@@ -56,6 +58,12 @@ impl RefusalCause {
             Self::InfrastructureAddress { address, .. } if !service.requested.contains(address) => {
                 text.replace("request another address", "add other addresses to the Eip")
             }
+            // The key would let it join an address whose node has none of its pods.
+            Self::RequestTaken { port: Some(_), .. } | Self::SharingNotRequested { .. }
+                if service.traffic_policy == TrafficPolicy::Local =>
+            {
+                format!("{text}, {SAME_NODES}")
+            }
             _ if service.requested.is_empty() => text,
             _ => text.replace(OTHER_EIP, &format!("remove any request for an address of this Eip and {OTHER_EIP}")),
         };
@@ -71,6 +79,7 @@ impl RefusalCause {
 const OTHER_EIP: &str = "name another Eip in annotation ironlb.io/eip";
 const EIP_WITH_FAMILY: &str = "name an Eip with this family in annotation ironlb.io/eip";
 const SAME_KEY: &str = "give both Services the same annotation ironlb.io/sharing-key";
+const SAME_NODES: &str = "and run their pods on the same nodes";
 const ALLOW_SHARING: &str = "allow sharing in the Eip's spec.sharing";
 const REPLACES: &str = "which replaces any other address of that family";
 const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address in spec.address of the Eip and set \
@@ -159,7 +168,7 @@ impl fmt::Display for RefusalCause {
                     _ if *floating => f.write_str("; wait up to five minutes, or expand spec.address"),
                     Some(why) => write!(f, "; expand spec.address; {why}"),
                     None if *total == 0 => f.write_str("; expand spec.address"),
-                    None => f.write_str("; expand spec.address, or free an address by deleting its Services"),
+                    None => f.write_str("; expand spec.address, or free an address by deleting its Services (the oldest pending Service of any namespace gets it)"),
                 }
             }
             Self::QuotaExceeded { eip, namespace, used, limit } => write!(
@@ -167,7 +176,11 @@ impl fmt::Display for RefusalCause {
                 "namespace {namespace} has {used} {} from Eip {eip}, which allows {limit}; {}, or raise the Eip's \
                  spec.quota.addressesPerNamespace above {used}",
                 if *used == 1 { "address" } else { "addresses" },
-                if *limit == 0 { OTHER_EIP } else { "delete Services until the namespace is below the quota" },
+                if *limit == 0 {
+                    OTHER_EIP
+                } else {
+                    "delete Services until the namespace is below the quota (reserved addresses do not count)"
+                },
             ),
             Self::WrongFamily { eip, family } => {
                 write!(f, "Eip {eip} has no {family} address; add a range to its spec.address, or {EIP_WITH_FAMILY}")
@@ -478,7 +491,7 @@ pub fn how_to_add_ranges(family: IpFamily) -> String {
 /// The advice for two Services that need different nodes.
 fn how_to_share_nodes(other: &OtherService) -> String {
     if other.is_named {
-        return format!("to share it, {SAME_KEY}, and run their pods on the same nodes");
+        return format!("to share it, {SAME_KEY}, {SAME_NODES}");
     }
     "to share it, use externalTrafficPolicy Cluster for both, which hides the addresses of clients".to_owned()
 }

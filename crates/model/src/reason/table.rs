@@ -122,8 +122,9 @@ reasons! {
         Ready: Info, "The object is valid and working.", "";
         InvalidField: Error, "A field has an invalid value, or ironlb cannot read the object.",
             "Correct the field as described in the message.";
-        FieldIgnored: Warning, "A field, an annotation or the whole object has no effect.",
-            "Correct or remove it as described in the message.";
+        FieldIgnored: Warning, "A field, an annotation or the whole object has no effect, or can never match.",
+            "Follow the message. Correct a selector or a list of namespaces instead of removing it, because the object \
+             would then select everything.";
         StatusTruncated: Warning, "The status lists only some addresses, because its size is limited. Its counters are \
              exact.",
             "No action is needed if clients can reach the addresses. This is normal in a large cluster.",
@@ -536,10 +537,10 @@ reasons! {
              entry, or turn off suppression for the nodes' network. Otherwise, find the other host by its MAC address, \
              and give it another address. Suppression can hide the owner's answer in that case too.",
             "layer2.md#switches-that-answer-or-filter-arp";
-        NoFailover: Warning, "The Eip selects several nodes, but only one of them has the interface for its addresses. \
+        NoFailover: Warning, "The Eip selects several nodes, but only one of them has a working interface for its addresses. \
              If that node fails, no other node takes over.",
-            "Follow the message, or connect another node to that network. If one node is enough, select only that node \
-             in `spec.nodeSelector` of the Eip.",
+            "Follow the message, or connect another node to that network. If that node is enough for all ranges \
+             of the Eip, and has the pods of its `Local` Services, select only that node in `spec.nodeSelector`.",
             "eip.md#the-network-interface";
         RebalanceSuggested: Warning, "An address is not on its preferred node, or its node has the label \
              `node.kubernetes.io/exclude-from-external-load-balancers`, or one node answers for far more addresses \

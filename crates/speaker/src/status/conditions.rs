@@ -96,7 +96,14 @@ fn answered_by_kernel((KernelAnswers { bound_to, on }, since): &(KernelAnswers, 
 }
 
 fn disabled_forwarding((sysctls, since): &(String, WallTime)) -> Condition {
-    problem(Reason::IpForwardingDisabled, format!("IP forwarding is off; use sysctl to set {sysctls} to 1"), since)
+    let keep_route = "first set accept_ra of each interface to 2 if it is 1, or the node loses a default route from router \
+                      advertisements; then ";
+    let first = if sysctls.contains("ipv6") { keep_route } else { "" };
+    problem(
+        Reason::IpForwardingDisabled,
+        format!("IP forwarding is off; {first}use sysctl to set {sysctls} to 1"),
+        since,
+    )
 }
 
 /// Names only the first Eip, because each Eip has its own condition.

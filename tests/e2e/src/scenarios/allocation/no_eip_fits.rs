@@ -30,7 +30,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ensure!(vip == ns.vip(0), "first got {vip}");
     ns.service("second").await?;
     let message = format!(
-        "no free address: 1 of 1 in use in Eip {eip}; expand spec.address, or free an address by deleting its Services"
+        "no free address: 1 of 1 in use in Eip {eip}; expand spec.address, or free an address by deleting its Services \
+         (the oldest pending Service of any namespace gets it)"
     );
     pending(ns, "second", "NoFreeAddress", &message).await?;
     ns.kubectl(&["delete", "service", "first"]).await?;

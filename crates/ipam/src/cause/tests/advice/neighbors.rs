@@ -67,6 +67,11 @@ pub(super) fn taken() -> Vec<Row> {
     vec![
         waiting("one namespace", Sharing::Namespace, holder("n/x"), s()).fix(CHANGE, |c| change_port(c, "n/x"), WANTED),
         waiting("Local", Sharing::Namespace, local(holder("n/x")), s()).fix(CHANGE, |c| change_port(c, "n/x"), WANTED),
+        waiting("both Local", Sharing::Namespace, local(holder("n/x")), local(s())).fix(
+            "to share it, change a port and give both Services the same annotation ironlb.io/sharing-key, and run their pods",
+            |c| change_port(c, "n/x"),
+            WANTED,
+        ),
         waiting("two namespaces", Sharing::Cluster, holder("m/x").key("k"), s().key("k")).fix(
             CHANGE,
             |c| change_port(c, "m/x"),

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{IpFamily, Service, Snapshot};
+use ironlb_model::{IpFamily, Service, Snapshot, TrafficPolicy};
 
 use super::cluster::{Cluster, s};
 use crate::testing::*;
@@ -119,6 +119,10 @@ impl Row {
                 || (id == s().id && has_asked_to_leave(&before, address));
             check(is_expected, || format!("{id} loses {address}"))?;
         }
+        let has_joined = verdict.vips.iter().any(|vip| vip.shared_with.is_some());
+        let needs_own_pod = has_joined && after.service().traffic_policy == TrafficPolicy::Local;
+        let is_warned = self.cluster.message().contains("pods on the same nodes");
+        check(!needs_own_pod || is_warned, || "the Service may have no pod on the node of its address".to_owned())?;
         let widens = is_first && widens_access(&before.snapshot, &after.snapshot);
         check(!widens, || "the first fix has widened access".to_owned())
     }
