@@ -214,7 +214,7 @@ pub struct Eip {
     pub node_selector: Option<Selector>,
     /// `enforceSelectors`; `None` when the field is absent, which refuses only some new requests.
     pub enforce_selectors: Option<bool>,
-    /// `announcedServiceSelectors`. Speakers get no labels, so they ask [`Service::marks`] instead.
+    /// `announcedServiceSelectors`. Speakers get no labels, so they ask [`Past::marks`](crate::Past::marks) instead.
     pub announced_services: AnnouncedServices,
     /// `sharing`.
     pub sharing: Sharing,

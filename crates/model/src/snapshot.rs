@@ -156,7 +156,7 @@ impl<R: Reported, E> Snapshot<R, E> {
     /// The node that has this address, if the Eip allows that. ironlb then does not announce the address. A node that
     /// is alive comes first.
     ///
-    /// `was_on_node` is [`Service::shows_on_node`]. So ironlb does not take the address from the node when the Eip
+    /// `was_on_node` is the [fact](crate::Trusted) of a holder. So ironlb does not take the address from the node when the Eip
     /// changes or is deleted.
     #[must_use]
     pub fn node_with(&self, address: IpAddr, eip: Option<&Eip>, was_on_node: bool) -> Option<&Node> {
