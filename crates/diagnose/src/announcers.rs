@@ -94,6 +94,9 @@ pub(crate) struct VipFinding<'a> {
 
 impl VipFinding<'_> {
     /// The worst finding has the lowest rank. A problem says more than a wait.
+    ///
+    /// The status and the reason of the worst finding are stored, and [`Trusted`](ironlb_model::Trusted) takes facts from
+    /// them. So another order changes how speakers announce the addresses of a deleted Eip.
     fn rank(&self) -> u8 {
         match self.status {
             // The user wants this state, so it hides no problem of another address.

@@ -7,14 +7,16 @@
 //! | `Announced`: status and reason | served, withheld, on a node, external, both protocols | lost | kept | cannot write it |
 //! | `OptedIn`, `RequestIgnored`, `RequestedEip` | what the annotations were | lost | kept | cannot write them |
 //! | `RouteRestrictions` | the marks of each address, and the restrictions of its Eip | lost, and made again from the record and the Eip | kept | cannot write it |
+//! | the label, which crate `controller-core` writes for users | the name of the Eip, as a hint after an edit or a deletion | kept | lost | can forge it |
 //!
 //! So a fact that must survive both losses is in the record and in a condition.
 //!
 //! A rollback keeps all that the older controller knows. That controller leaves a condition of an unknown type as it
-//! is, and drops unknown fields from the record and from an entry when it writes them. So a later version may only add
+//! is, and may drop unknown fields from the record and from an entry when it writes them. So a later version may only add
 //! to these forms, and must work without what it has added.
 //!
-//! Crate `diagnose` words `AddressAssigned` and `Announced` for users. Their messages are not state.
+//! `AddressAssigned` and `Announced` are also for users, so crate `diagnose` makes them, and their messages are not state.
+//! [`Verdict::reason`] chooses the reason of the first. The second shows what `diagnose` observes of the speakers.
 
 mod route_restrictions;
 

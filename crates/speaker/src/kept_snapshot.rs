@@ -25,7 +25,7 @@ use crate::state_directory::{SNAPSHOT, StateDirectory};
 const MAGIC: &[u8] = b"ironlb snapshot\n";
 
 /// Grows when the header changes.
-const FORMAT: u32 = 6;
+const FORMAT: u32 = 5;
 
 /// A larger snapshot is not kept, because tenants choose its size, and containers need room in `/run` to start. Chosen:
 /// eight times the size with 10,000 Services.

@@ -43,8 +43,8 @@ pub struct Past {
 }
 
 impl Past {
-    /// The marks of this address. A tenant can forge only `is_unannounced` together with `is_restored`, and only while
-    /// no node announces the Service.
+    /// The marks of this address. A tenant can forge only `is_unannounced` together with `is_restored`, and only with
+    /// [`Trusted::was_withheld`].
     #[must_use]
     pub fn marks(&self, address: IpAddr) -> Marks {
         let marks = self.trusted.marks(address);
@@ -81,13 +81,24 @@ impl Past {
             was_external: all.was_external,
             had_both_protocols: all.had_both_protocols,
             entries: all.entries.iter().filter_map(Entry::trimmed).collect(),
-            ..Trusted::default()
+            // Only the controller has these. They are listed, so that a new fact needs a decision.
+            was_first_holder: false,
+            joined_on_purpose: false,
+            was_in_eip: false,
+            was_held_by_older_rule: false,
+            was_reverted: false,
+            had_ignored_request: false,
+            named_no_eip: false,
+            named_eips: None,
+            conditions: Box::default(),
         };
         Self { record: Record { unannounced, ..Record::of(self.record.allocated()) }, trusted }
     }
 }
 
 /// The facts that the conditions of a Service prove, as of the controller's last write.
+///
+/// Speakers have only the facts that `Past::trimmed` keeps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trusted {
     /// When the Service got its addresses. If two leaders allocated one address to two Services, the later one loses it.
@@ -112,15 +123,16 @@ pub struct Trusted {
     pub was_held_by_older_rule: bool,
     /// True if another controller kept clearing the status.
     pub was_reverted: bool,
-    /// True if the record listed an ignored or overridden request.
+    /// True if the record listed an ignored or overridden request. This copies the record, so **a tenant can cause it**.
     pub had_ignored_request: bool,
-    /// True if one of its addresses was not announced, or did not work.
+    /// True if one of its addresses was not announced, or did not work. This fact and the next three are about the worst
+    /// address, because `Announced` has one status and one reason. So a problem of one address hides them for the others.
     pub was_withheld: bool,
-    /// True if a node had one of its addresses on purpose.
+    /// True if a node had that address on purpose.
     pub was_on_node: bool,
-    /// True if other software announced one of its addresses.
+    /// True if other software announced that address.
     pub was_external: bool,
-    /// True if its addresses were announced in Layer 2 and by BGP.
+    /// True if that address was announced in Layer 2 and by BGP.
     pub had_both_protocols: bool,
     /// True if the Service named no Eip. It counts only without `named_eips`.
     named_no_eip: bool,

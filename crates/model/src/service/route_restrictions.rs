@@ -17,7 +17,7 @@ use smol_str::SmolStr;
 
 use crate::{Advertisement, Eip, InterfaceChoice, InterfaceName, RouteSettings};
 
-/// The most bytes of one list. Chosen: about 60 peers fit, each speaker keeps the message of each Service, and the
+/// The most bytes of one list. Chosen: about 60 peers fit, the controller keeps the message of each Service, and the
 /// communities fit into one UPDATE.
 const MAX_LIST: usize = 1024;
 
