@@ -156,7 +156,9 @@ fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&E
     match eip {
         Some(eip) => eip.is_external(),
         // The deletion of an Eip that only allocates must not start an announcement.
-        None => served.first().is_some_and(|Served { service, .. }| service.past.trusted.was_external),
+        None => {
+            served.first().is_some_and(|Served { service, .. }| service.past.trusted.was_announced_externally(address))
+        }
     }
 }
 

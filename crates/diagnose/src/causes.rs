@@ -94,8 +94,10 @@ impl<'a> Causes<'a> {
         if let Some(eip) = self.eip(vip) {
             return eip.is_external();
         }
-        let services = self.snapshot.services.values().filter(|service| service.past.trusted.was_external);
-        self.external.get_or_init(|| services.flat_map(|service| service.addresses()).collect()).contains(&vip.address)
+        let external = self.snapshot.services.values().flat_map(|service| {
+            service.addresses().filter(|address| service.past.trusted.was_announced_externally(*address))
+        });
+        self.external.get_or_init(|| external.collect()).contains(&vip.address)
     }
 
     /// True if a Service with this vip shows `MultipleResponders`.

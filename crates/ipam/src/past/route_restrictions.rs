@@ -27,6 +27,7 @@ pub(super) struct RouteRestrictions {
 struct OfEip {
     text: String,
     in_bgp: bool,
+    in_layer2: bool,
 }
 
 impl RouteRestrictions {
@@ -35,6 +36,7 @@ impl RouteRestrictions {
         let of_eip = |eip: &Eip| OfEip {
             text: if eip.in_bgp() { eip.routes.restrictions(exists) } else { eip.restrictions_without_bgp() },
             in_bgp: eip.in_bgp(),
+            in_layer2: eip.in_layer2(),
         };
         let subnets: Vec<AddressRange> =
             snapshot.speakers.values().flat_map(|report| report.subnets()).map(AddressRange::prefix).collect();
@@ -76,11 +78,14 @@ impl RouteRestrictions {
             (vip.address, vip.eip.as_ref(), marks)
         });
 
+        // Only its entry shows that the fact about an external address does not apply to the one beside it.
+        let is_beside_external = verdict.vips.len() > 1 && service.past.trusted.was_external;
         let mut entries = Vec::new();
         for (position, (address, eip, marks)) in vips.chain(unserved).take(MAX_ENTRIES).enumerate() {
             let restrictions = match eip.and_then(|eip| self.by_eip.get(eip)) {
                 _ if position >= MAX_RESTRICTED => "",
                 Some(of_eip) if of_eip.in_bgp || self.could_get_route(address) => &of_eip.text,
+                Some(of_eip) if of_eip.in_layer2 && is_beside_external => &of_eip.text,
                 Some(_) => "",
                 None => service.past.trusted.restrictions_text(address),
             };

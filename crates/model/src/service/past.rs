@@ -210,6 +210,12 @@ impl Trusted {
         self.was_without_eip.then(|| recorded.cloned().unwrap_or_default())
     }
 
+    /// True if other software announced this address, whose Eip is gone. [`Self::was_external`] may be about another one.
+    #[must_use]
+    pub fn was_announced_externally(&self, address: IpAddr) -> bool {
+        self.was_external && self.restrictions(address).is_none_or(|restrictions| restrictions.layer2.is_none())
+    }
+
     /// The restrictions of this address as they are stored, with the fields that only a later version knows.
     #[must_use]
     pub fn restrictions_text(&self, address: IpAddr) -> &str {
