@@ -10,6 +10,7 @@ use ironlb_ipam::{Overlay, Plan, ServiceVerdict, Verdict, Vip};
 use ironlb_model::{
     ConditionStatus, EipName, Issue, NamespaceName, NodeName, ObjectRef, Reason, Service, ServiceId, Snapshot, WallTime,
 };
+use smol_str::SmolStr;
 
 use crate::announcers::Announcers;
 use crate::bgp::duplicate_router_id;
@@ -53,7 +54,7 @@ pub struct AddressState {
     /// `None` if no Eip has the address.
     pub eip: Option<EipName>,
     /// The status and the reason of the condition `Announced`, for this address alone.
-    pub announced: (ConditionStatus, String),
+    pub announced: (ConditionStatus, SmolStr),
     /// The node that answers in Layer 2, and since when if the node knows it.
     pub owner: Option<(NodeName, Option<WallTime>)>,
 }
@@ -150,7 +151,7 @@ fn address_state(vip: &Vip, service: &Service, announcers: &Announcers<'_>) -> A
         address: vip.address,
         service: service.id.clone(),
         eip: vip.eip.clone(),
-        announced: (finding.status, finding.reason.to_owned()),
+        announced: (finding.status, finding.reason.into()),
         owner: owner(vip.address, announcers),
     }
 }

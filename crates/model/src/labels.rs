@@ -1,5 +1,6 @@
 //! Labels of an object.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
@@ -7,41 +8,52 @@ use serde::ser::{Serialize, Serializer};
 
 /// The labels of an object, or a Service's `spec.selector`. Each key occurs once.
 ///
-/// A sorted slice and not a map: ironlb holds the labels of ten thousand Services, and the smallest map needs more than
-/// half a KiB (measured). A kept snapshot stores the labels as a map.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Labels(Box<[(Box<str>, Box<str>)]>);
+/// One text and not a map: ironlb holds the labels of ten thousand Services, and the smallest map needs more than half
+/// a KiB (measured). A kept snapshot stores the labels as a map.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct Labels {
+    /// Each key and its value, sorted by key.
+    text: Box<str>,
+    /// For each pair: where its key starts, where its value starts, and where it ends. No object has 4 GiB.
+    pairs: Box<[[u32; 3]]>,
+}
 
 impl Labels {
     /// The value of this key.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
-        let found = self.0.binary_search_by(|(other, _)| other.as_ref().cmp(key)).ok()?;
-        self.0.get(found).map(|(_, value)| value.as_ref())
+        let found = self.pairs.binary_search_by_key(&key, |[start, middle, _]| self.part(*start, *middle)).ok()?;
+        self.pairs.get(found).map(|[_, middle, end]| self.part(*middle, *end))
     }
 
     /// Every pair, sorted by key.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
-        self.0.iter().map(|(key, value)| (key.as_ref(), value.as_ref()))
+        self.pairs.iter().map(|&[start, middle, end]| (self.part(start, middle), self.part(middle, end)))
     }
 
     /// True if there is no label.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.pairs.is_empty()
+    }
+
+    fn part(&self, start: u32, end: u32) -> &str {
+        self.text.get(start as usize..end as usize).unwrap_or_default()
     }
 }
 
 /// If a key occurs twice, the last value wins, as in a map.
 impl<K: Into<Box<str>>, V: Into<Box<str>>> FromIterator<(K, V)> for Labels {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> Self {
-        let mut all: Vec<(Box<str>, Box<str>)> = pairs.into_iter().map(|(k, v)| (k.into(), v.into())).collect();
+        let all: BTreeMap<Box<str>, Box<str>> = pairs.into_iter().map(|(k, v)| (k.into(), v.into())).collect();
 
-        // The sort is stable, and `dedup_by` keeps the first pair of each key. After `reverse`, that is the last value.
-        all.reverse();
-        all.sort_by(|(a, _), (b, _)| a.cmp(b));
-        all.dedup_by(|(a, _), (b, _)| a == b);
-        Self(all.into_boxed_slice())
+        let mut text = String::with_capacity(all.iter().map(|(key, value)| key.len() + value.len()).sum());
+        let mut append = |part: &str| {
+            text.push_str(part);
+            u32::try_from(text.len()).unwrap_or(u32::MAX)
+        };
+        let pairs = all.iter().map(|(key, value)| [append(""), append(key), append(value)]).collect();
+        Self { text: text.into(), pairs }
     }
 }
 
@@ -85,8 +97,6 @@ impl<'de> Deserialize<'de> for Labels {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
 
     #[test]

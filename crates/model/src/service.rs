@@ -207,7 +207,7 @@ pub struct Service {
     /// What ironlb has stored on the Service.
     pub past: Past,
     /// `spec.clusterIPs`. kube-proxy handles them on every node.
-    pub cluster_addresses: Vec<IpAddr>,
+    pub cluster_addresses: Box<[IpAddr]>,
     /// `spec.externalIPs`. kube-proxy handles them on every node, and the owner of the Service can write any address
     /// here.
     pub external_ips: Vec<IpAddr>,
@@ -466,7 +466,7 @@ impl Service {
             eip_source: None,
             requested,
             requested_unreadable: None,
-            cluster_addresses: Vec::new(),
+            cluster_addresses: Box::default(),
             families: ShortVec::new(),
             selector: Labels::default(),
             labels: Labels::default(),

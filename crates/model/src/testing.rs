@@ -23,7 +23,7 @@ pub(crate) fn service(vips: &[IpAddr]) -> Service {
         eip_source: None,
         overruled_request: None,
         requested_unreadable: None,
-        cluster_addresses: Vec::new(),
+        cluster_addresses: Box::default(),
         external_ips: Vec::new(),
         details: None,
         past: Past { record: Record::of(vips.iter().copied()), ..Default::default() },

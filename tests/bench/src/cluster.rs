@@ -213,7 +213,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         overruled_request: None,
         requested_unreadable: None,
         past: Default::default(),
-        cluster_addresses: Vec::new(),
+        cluster_addresses: Box::default(),
         external_ips: Vec::new(),
         details: None,
         families: [IpFamily::V4].into(),

@@ -74,7 +74,7 @@ pub fn service(id: &str) -> Service {
         overruled_request: None,
         requested_unreadable: None,
         past: Default::default(),
-        cluster_addresses: Vec::new(),
+        cluster_addresses: Box::default(),
         external_ips: Vec::new(),
         details: None,
         families: [IpFamily::V4].into(),

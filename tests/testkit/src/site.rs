@@ -52,7 +52,7 @@ pub fn service(name: &str, vips: &[IpAddr]) -> Service {
         eip_source: None,
         overruled_request: None,
         requested_unreadable: None,
-        cluster_addresses: Vec::new(),
+        cluster_addresses: Box::default(),
         external_ips: Vec::new(),
         details: None,
         past: Past { record: Record::of(vips.iter().copied()), ..Past::default() },
@@ -236,7 +236,7 @@ pub fn filled_and_trimmed<E: Clone>(site: &Snapshot<E>) -> [Snapshot<E>; 2] {
         service.wanted_eip = Some("pool".into());
         service.requested_unreadable = Some("any".to_owned());
         service.requested = service.addresses().collect();
-        service.cluster_addresses = vec![ip("10.96.0.1")];
+        service.cluster_addresses = [ip("10.96.0.1")].into();
         service.families = [IpFamily::V6].into();
         service.status_writer = Some("kubectl".to_owned());
         service.set_conditions(vec![condition(ADDRESS_ASSIGNED), condition("Announced")]);

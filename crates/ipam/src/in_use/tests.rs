@@ -51,7 +51,7 @@ fn no_service_gets_an_address_in_use() {
         s.services.insert(other.id.clone(), Arc::new(other.with(|s| s.is_load_balancer = false)));
     };
     let cluster_ip: Change = |s| {
-        let other = service("m/other").with(|s| s.cluster_addresses = ips(&["10.96.0.1"]));
+        let other = service("m/other").with(|s| s.cluster_addresses = ips(&["10.96.0.1"]).into());
         s.services.insert(other.id.clone(), Arc::new(other.with(|s| s.is_load_balancer = false)));
     };
     let six: Change = |s| add_node(s, "n6", "fd00::6", &[("eth0", &["fd00::6/64"])]);

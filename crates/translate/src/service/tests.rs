@@ -57,7 +57,7 @@ fn the_service_of_the_quick_start_is_read() {
             eip_source: Some(RequestSource::Annotation(4)),
             overruled_request: None,
             requested_unreadable: None,
-            cluster_addresses: addresses(&["10.96.0.9"]),
+            cluster_addresses: addresses(&["10.96.0.9"]).into(),
             external_ips: addresses(&["192.0.2.8"]),
             details: None,
             families: [IpFamily::V4].into(),
