@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, Client};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use crate::client::throttle::Throttle;
@@ -28,6 +28,10 @@ const FIRST_DELAY: Duration = Duration::from_millis(200);
 /// The loop is woken at most this much after the objects became out of date, or current again.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The time between two checks while no contact is overdue. Chosen: less than the time from the end of a watch until
+/// its objects are out of date, and than the time that is left when the next read is due.
+pub(super) const CALM_INTERVAL: Duration = Duration::from_secs(4);
+
 /// While the objects are out of date, the log says so this often.
 const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -43,6 +47,8 @@ pub(crate) trait Followed: std::fmt::Debug + Send + Sync {
 pub(crate) struct Contact {
     stores: Vec<Arc<dyn Followed>>,
     reads: Mutex<Reads>,
+    /// A doubt makes the objects out of date without any delay.
+    doubted: Signal,
 }
 
 impl Contact {
@@ -53,7 +59,7 @@ impl Contact {
         signal: Signal,
         tasks: &mut JoinSet<&'static str>,
     ) -> Arc<Self> {
-        let contact = Arc::new(Self { stores, reads: Mutex::new(Reads::new(now())) });
+        let contact = Arc::new(Self { stores, reads: Mutex::new(Reads::new(now())), doubted: Signal::default() });
 
         let shared = Arc::clone(&contact);
         let client = clients.ordinary.clone();
@@ -100,6 +106,7 @@ impl Contact {
         let restores = reads.restores;
         if let Some(doubt) = reads.record_answer(revision, now()) {
             self.stores.iter().for_each(|store| store.doubt(doubt));
+            self.doubted.raise();
         }
         let is_restored = reads.restores != restores;
         drop(reads);
@@ -117,7 +124,8 @@ impl Contact {
         let mut known_since = self.out_of_date_since(now());
         let mut known_restores = 0;
         loop {
-            sleep(CHECK_INTERVAL).await;
+            let is_calm = known_since.is_none() && self.out_of_date_since(now() + CALM_INTERVAL).is_none();
+            let _ = timeout(if is_calm { CALM_INTERVAL } else { CHECK_INTERVAL }, self.doubted.raised()).await;
             let now = now();
             let since = self.out_of_date_since(now);
             let restores = self.restores();

@@ -150,6 +150,13 @@ mod tests {
     }
 
     #[test]
+    fn no_interruption_makes_the_objects_out_of_date_between_two_calm_checks() {
+        let mut watch = listed(2);
+        watch.record_interruption(at(100));
+        assert_eq!(watch.out_of_date_since(at(100) + crate::watch::contact::CALM_INTERVAL), None);
+    }
+
+    #[test]
     fn watches_list_once_after_the_api_server_was_silent() {
         let mut reads = Reads::new(at(100));
         reads.record_failure(at(105));
