@@ -1,4 +1,4 @@
-//! A connection to the kernel for requests about routes and interfaces.
+//! A connection to the kernel for requests about interfaces, neighbors and routing rules.
 
 use std::io;
 

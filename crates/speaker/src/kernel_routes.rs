@@ -5,8 +5,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::{BgpPlan, OnLinkPrefixes};
-use ironlb_host::netlink::Netlink;
-use ironlb_host::route::{RouteError, default_gateway, default_next_hops, forwards_to_router, route_interface};
+use ironlb_host::route::{
+    RouteError, default_gateway, default_next_hops, forwards_to_router, on_link_prefix, route_interface,
+};
 use ironlb_model::{DefaultGateway, Interface, InterfaceName, IpFamily, Prefix, Timestamp};
 use tracing::{debug, info};
 
@@ -51,42 +52,42 @@ impl Routes {
     }
 
     /// Asks again now. Returns true if an answer has changed.
-    pub(crate) async fn renew(&mut self, now: Timestamp) -> bool {
+    pub(crate) fn renew(&mut self, now: Timestamp) -> bool {
         let interfaces = self.interfaces.clone();
         let gateways = self.gateways.clone();
         let next_hops = self.default_next_hops.clone();
 
-        self.look_up(self.targets.clone(), now).await;
+        self.look_up(self.targets.clone(), now);
         interfaces != self.interfaces || gateways != self.gateways || next_hops != self.default_next_hops
     }
 
     /// Asks again for new targets and expired answers. Targets without a route are left out.
-    pub(crate) async fn refresh(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
+    pub(crate) fn refresh(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
         let is_fresh = self.asked_at.is_some_and(|at| now.since(at) < INTERFACE_LOOKUP_LIFETIME);
         if !is_fresh || targets != self.targets {
-            self.look_up(targets, now).await;
+            self.look_up(targets, now);
         }
     }
 
-    async fn look_up(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
-        self.look_up_gateways().await;
-        self.look_up_interfaces(targets).await;
+    fn look_up(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
+        self.look_up_gateways();
+        self.look_up_interfaces(targets);
         self.asked_at = Some(now);
     }
 
-    async fn look_up_gateways(&mut self) {
+    fn look_up_gateways(&mut self) {
         self.gateways.clear();
         self.default_next_hops.clear();
         for family in [IpFamily::V4, IpFamily::V6] {
-            self.gateways.extend(default_gateway(family).await.ok().flatten());
-            self.default_next_hops.extend(default_next_hops(family).await.unwrap_or_default());
+            self.gateways.extend(default_gateway(family).ok().flatten());
+            self.default_next_hops.extend(default_next_hops(family).unwrap_or_default());
         }
     }
 
-    async fn look_up_interfaces(&mut self, targets: BTreeSet<IpAddr>) {
+    fn look_up_interfaces(&mut self, targets: BTreeSet<IpAddr>) {
         let mut interfaces = BTreeMap::new();
         for target in &targets {
-            match route_interface(*target).await {
+            match route_interface(*target) {
                 Ok(interface) => {
                     interfaces.insert(*target, interface);
                 }
@@ -107,10 +108,10 @@ impl Routes {
 }
 
 /// The on-link routes of these addresses. Fails if the kernel does not answer.
-pub(crate) async fn on_link_prefixes(addresses: Vec<(&Interface, IpAddr)>) -> Result<OnLinkPrefixes, RouteError> {
+pub(crate) fn on_link_prefixes(addresses: Vec<(&Interface, IpAddr)>) -> Result<OnLinkPrefixes, RouteError> {
     let mut found = OnLinkPrefixes::new();
     for (interface, address) in addresses {
-        if let Some(prefix) = Netlink::connect()?.on_link_prefix(address, interface.index).await? {
+        if let Some(prefix) = on_link_prefix(address, interface.index)? {
             found.entry(interface.name.clone()).or_default().push(prefix);
         }
     }
@@ -163,14 +164,14 @@ impl Aggregates {
     }
 
     /// Asks again for expired answers.
-    pub(crate) async fn refresh(&mut self, now: Timestamp) {
+    pub(crate) fn refresh(&mut self, now: Timestamp) {
         if self.asked_at.is_some_and(|at| now.since(at) < AGGREGATE_LOOKUP_LIFETIME) {
             return;
         }
 
         let mut looping = BTreeSet::new();
         for (aggregate, lookup) in &self.advertised {
-            if self.is_looping(aggregate, lookup).await {
+            if self.is_looping(aggregate, lookup) {
                 looping.insert(*aggregate);
             }
         }
@@ -186,10 +187,10 @@ impl Aggregates {
     }
 
     /// True if a packet to an unused address goes to a router. If the kernel does not answer, the old answer stays.
-    async fn is_looping(&self, aggregate: &Prefix, (unused, router): &Lookup) -> bool {
+    fn is_looping(&self, aggregate: &Prefix, (unused, router): &Lookup) -> bool {
         let mut is_looping = false;
         for address in unused {
-            match forwards_to_router(*address, *router).await {
+            match forwards_to_router(*address, *router) {
                 Ok(is_forwarded) => is_looping |= is_forwarded,
                 Err(error) => {
                     debug!(%aggregate, error = %error, "cannot check for a discard route");

@@ -7,7 +7,7 @@ use std::io::{BufRead as _, BufReader};
 use std::time::Duration;
 
 use ironlb_announce::{Arrivals, KernelPaths};
-use ironlb_host::netlink::Netlink;
+use ironlb_host::route::interfaces_to;
 use ironlb_model::InterfaceName;
 
 /// Chosen: an administrator who corrects a setting waits this long for the report, and a check takes less than a
@@ -20,11 +20,11 @@ const MAX_ROUTES: usize = 10_000;
 /// Waits for the next check, and returns what the kernel says then.
 pub(crate) async fn next_check(arrivals: Arrivals) -> KernelPaths {
     tokio::time::sleep(INTERVAL).await;
-    read(&arrivals).await
+    read(&arrivals)
 }
 
 /// Leaves out what cannot be read.
-async fn read(arrivals: &Arrivals) -> KernelPaths {
+fn read(arrivals: &Arrivals) -> KernelPaths {
     let mut kernel = KernelPaths::default();
     let all = InterfaceName::from("all");
     if read_ipv4_sysctl(&all, "src_valid_mark") == Some(1) {
@@ -36,11 +36,9 @@ async fn read(arrivals: &Arrivals) -> KernelPaths {
         }
     }
 
-    if let Ok(netlink) = Netlink::connect() {
-        for client in arrivals.values().flatten().chain(&KernelPaths::FAR_CLIENTS) {
-            if let Ok(Some(interfaces)) = netlink.interfaces_to(*client).await {
-                kernel.routes.insert(*client, interfaces);
-            }
+    for client in arrivals.values().flatten().chain(&KernelPaths::FAR_CLIENTS) {
+        if let Ok(Some(interfaces)) = interfaces_to(*client) {
+            kernel.routes.insert(*client, interfaces);
         }
     }
     kernel

@@ -128,8 +128,8 @@ pub(crate) async fn run(context: Context) {
                 let faults_before = this.checks.faults.clone();
                 this.check_node(&kernel);
                 has_changed |= this.checks.faults != faults_before;
-                has_changed |= this.routes.renew(clock::now()).await;
-                has_changed |= this.look_up_on_link_prefixes().await;
+                has_changed |= this.routes.renew(clock::now());
+                has_changed |= this.look_up_on_link_prefixes();
                 kernel_paths.set(this.read_kernel_paths());
             }
             Ok(()) = context.hello_keys.changed() => this.write(),

@@ -13,8 +13,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use ironlb_host::clock::now;
-use ironlb_host::netlink::Netlink;
-use ironlb_host::route::{RouteError, default_gateway, default_next_hops, route_interface};
+use ironlb_host::route::{RouteError, default_gateway, default_next_hops, on_link_prefix, route_interface};
 use ironlb_layer2::{Config, DropReason, Heard, Lans, Layer2, Limits, Observation, Rate};
 use ironlb_layer2_proto::packet::{Packet, arp};
 use ironlb_model::{FrameKind, HostFrame, InterfaceName, IpFamily, MacAddr, Probe, ProbeKind, successor};
@@ -566,10 +565,10 @@ fn changes_of_interfaces_are_reported() {
 
 #[test]
 fn kernel_chooses_the_interface_to_an_address() {
-    in_namespace(|site| {
+    in_namespace(|_| {
         let interface_to = |address: &str| {
             let address: IpAddr = address.parse().unwrap();
-            site.runtime.block_on(route_interface(address))
+            route_interface(address)
         };
 
         assert_matches!(interface_to("10.77.0.5"), Err(RouteError::NoRoute { .. }));
@@ -593,8 +592,8 @@ fn kernel_chooses_the_interface_to_an_address() {
 
 #[test]
 fn default_gateway_is_found() {
-    in_namespace(|site| {
-        let gateway = |family| site.runtime.block_on(default_gateway(family)).unwrap();
+    in_namespace(|_| {
+        let gateway = |family| default_gateway(family).unwrap();
         assert_eq!(gateway(IpFamily::V4), None);
         assert_eq!(gateway(IpFamily::V6), None);
         ip(&format!("address add 10.77.0.1/24 dev {NIC}"));
@@ -610,17 +609,15 @@ fn default_gateway_is_found() {
 
 #[test]
 fn single_address_gets_the_length_of_its_on_link_route_in_the_main_table() {
-    in_namespace(|site| {
+    in_namespace(|_| {
         ip(&format!("link add link {NIC} name upper0 up type macvlan"));
         let index = ironlb_host::interfaces::index_of(&nic()).unwrap();
         for (family, own, neighbor, [wide, subnet, other]) in [
             ("-4", "10.77.0.2", "10.77.0.3", ["10.0.0.0/8", "10.77.0.0/24", "10.77.0.4/30"]),
             ("-6", "fd77::2", "fd77::3", ["fd77::/16", "fd77::/64", "fd77::4/126"]),
         ] {
-            let length = || {
-                let found = async { Netlink::connect().unwrap().on_link_prefix(own.parse().unwrap(), index).await };
-                site.runtime.block_on(found).unwrap().map(|prefix| prefix.trunc().to_string())
-            };
+            let length =
+                || on_link_prefix(own.parse().unwrap(), index).unwrap().map(|prefix| prefix.trunc().to_string());
             ip(&format!("address add {own} dev {NIC}"));
             ip(&format!("{family} rule add table 7"));
             let steps = [
@@ -646,7 +643,7 @@ fn single_address_gets_the_length_of_its_on_link_route_in_the_main_table() {
 
 #[test]
 fn all_next_hops_of_the_default_route_are_found() {
-    in_namespace(|site| {
+    in_namespace(|_| {
         ip(&format!("address add 10.77.0.1/24 dev {NIC}"));
         let rows: [(IpFamily, &[&str]); 5] = [
             (IpFamily::V4, &["10.77.0.254"]),
@@ -664,7 +661,7 @@ fn all_next_hops_of_the_default_route_are_found() {
 
             ip(&words.join(" "));
 
-            let found = site.runtime.block_on(default_next_hops(family)).unwrap();
+            let found = default_next_hops(family).unwrap();
             assert_eq!(found.iter().map(|hop| hop.address.to_string()).collect::<Vec<_>>(), hops);
             assert!(found.iter().all(|hop| hop.interface.as_str() == NIC), "{found:?}");
         }

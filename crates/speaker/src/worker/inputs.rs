@@ -37,12 +37,12 @@ impl Worker {
 
         let last_step = self.decision.as_ref().map(|decision| &*decision.step);
         let targets = snapshot.as_deref().map(|snapshot| ironlb_announce::can_reach_targets(snapshot, last_step));
-        self.routes.refresh(targets.unwrap_or_default(), now).await;
-        self.aggregates.refresh(now).await;
+        self.routes.refresh(targets.unwrap_or_default(), now);
+        self.aggregates.refresh(now);
         // Without the on-link routes, the first report and rules of a new speaker would leave this node out of connection
         // draining.
         if std::mem::replace(&mut self.snapshot, snapshot.clone()).is_none() {
-            self.look_up_on_link_prefixes().await;
+            self.look_up_on_link_prefixes();
         }
         let facts = self.local_facts(stale_since, last_contact);
         let mut pause = Duration::ZERO;
@@ -66,10 +66,10 @@ impl Worker {
     }
 
     /// True if the result has changed. If the kernel does not answer, the old result stays.
-    pub(super) async fn look_up_on_link_prefixes(&mut self) -> bool {
+    pub(super) fn look_up_on_link_prefixes(&mut self) -> bool {
         let Some(snapshot) = &self.snapshot else { return false };
         let interfaces = self.interfaces();
-        match on_link_prefixes(addresses_without_subnet(&interfaces, snapshot, &self.context.node)).await {
+        match on_link_prefixes(addresses_without_subnet(&interfaces, snapshot, &self.context.node)) {
             Ok(found) => std::mem::replace(&mut self.on_link_prefixes, found) != self.on_link_prefixes,
             Err(error) => {
                 debug!(%error, "cannot look up the on-link routes; keeping the last result");

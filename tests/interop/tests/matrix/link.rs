@@ -118,10 +118,7 @@ pub(crate) async fn discard_routes(network: &Network) -> Result<()> {
         };
         let asks = async |from: Option<IpAddr>| {
             let (host, unused) = (network.host(2), unused.parse()?);
-            let ask = move || -> Result<bool> {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-                Ok(runtime.block_on(ironlb_host::route::forwards_to_router(unused, from))?)
-            };
+            let ask = move || -> Result<bool> { Ok(ironlb_host::route::forwards_to_router(unused, from)?) };
             tokio::task::spawn_blocking(move || host.run(ask)).await??
         };
         let is = async |wanted: [bool; 2], when: &str| -> Result<()> {
