@@ -64,8 +64,11 @@ pub(crate) fn decide(
     candidates: &Candidates<'_>,
 ) -> Layer2Decision {
     let mut round = Round::new(snapshot, view, memory, candidates);
-    let (elections, standings): (Vec<_>, Vec<_>) =
-        vips.iter().filter(|vip| vip.in_layer2()).map(|vip| round.find_eligible_nodes(vip)).unzip();
+    // Lists that grow are copied several times, and each copy needs new pages from the kernel.
+    let mut found = (Vec::with_capacity(vips.len()), Vec::with_capacity(vips.len()));
+    found.extend(vips.iter().filter(|vip| vip.in_layer2()).map(|vip| round.find_eligible_nodes(vip)));
+    let (elections, standings) = found;
+    round.decision.withheld.reserve(elections.len());
 
     // One election covers all vips, because it balances their number on the nodes.
     let all_elected = elect(&elections, candidates);

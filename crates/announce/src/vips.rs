@@ -78,19 +78,16 @@ fn group_by_address<'a>(holders: &[(IpAddr, Served<'a>)], snapshot: &'a Snapshot
     let pools = Pools::new(snapshot);
     let nodes = nodes_by_address(snapshot);
     let by_address = holders.chunk_by(|(one, _), (other, _)| one == other);
-    by_address.filter_map(|of_address| vip_of(of_address, snapshot, memory, &pools, &nodes)).collect()
+    let mut vips = Vec::with_capacity(holders.len());
+    vips.extend(by_address.filter_map(|of_address| vip_of(of_address, snapshot, memory, &pools, &nodes)));
+    vips
 }
 
 /// The holders of all addresses of ironlb, in the order of the addresses.
 fn holders(snapshot: &Snapshot) -> Vec<(IpAddr, Served<'_>)> {
-    let mut holders = Vec::new();
-    let mut all_endpoints = snapshot.endpoints.iter().peekable();
-    for (id, service) in snapshot.services.iter() {
-        // Both maps have the same order, so one pass over both replaces a search for each Service.
-        while all_endpoints.peek().is_some_and(|(other, _)| *other < id) {
-            all_endpoints.next();
-        }
-        let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
+    let mut holders = Vec::with_capacity(snapshot.services.len());
+    for (service, endpoints) in snapshot.endpoints.beside(&snapshot.services) {
+        let endpoints = endpoints.map(Arc::as_ref);
         holders.extend(service.vips(&snapshot.settings).map(|address| (address, Served { service, endpoints })));
     }
 

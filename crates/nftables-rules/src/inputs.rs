@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_announce::{Memory, Snapshot, Step, Vip, WithholdCause, vips};
+use ironlb_announce::{Memory, Snapshot, Vip, vips};
 use ironlb_model::{
     BlockedPath, Interface, InterfaceName, Interfaces, IpFamily, LostHellos, Neighbor, NodeName, Peering, Prefix,
     ReportedInterface, RoutingNumbers, ServiceMap, SpeakerReport, Timestamp, is_link_local, is_subnet,
 };
 
-use crate::{LostAddresses, NodeProbes, Placement};
+use crate::{LostAddresses, NodeProbes, OwnStep, Placement};
 
 /// The nodes whose hellos have stopped, each with the interfaces of this node on which they have.
 pub type LostNodes = BTreeMap<NodeName, BTreeMap<InterfaceName, LostHellos>>;
@@ -77,7 +77,7 @@ pub struct RuleInputs<'a> {
     /// When kube-proxy last got a change from the API server. `None` if that is unknown. Only needed with
     /// `last_contact`.
     pub proxy_changed_at: Option<Timestamp>,
-    pub step: &'a Step,
+    pub step: &'a OwnStep,
     pub report: &'a OwnReport,
     /// For each LAN: the other nodes whose hellos arrive.
     pub heard: &'a BTreeMap<InterfaceName, BTreeSet<NodeName>>,
@@ -122,10 +122,7 @@ impl RuleInputs<'_> {
 
     /// A vip may belong to another host if it is in conflict, in no Eip, or the address of a node.
     pub(crate) fn without_those_of_other_hosts<'v>(&self, mut vips: Vec<Vip<'v>>) -> Vec<Vip<'v>> {
-        vips.retain(|vip| {
-            let cause = self.step.announcements.withheld.get(&vip.address);
-            vip.node.is_none() && !matches!(cause, Some(WithholdCause::InConflict { .. } | WithholdCause::NoPool))
-        });
+        vips.retain(|vip| vip.node.is_none() && !self.step.of_other_hosts.contains(&vip.address));
         vips
     }
 
@@ -135,21 +132,18 @@ impl RuleInputs<'_> {
         if self.waits_for_openelb() {
             return self.interfaces_before_hand_over();
         }
-        self.interfaces_with(self.step.announcements.bgp.sessions.values().map(|session| &session.peering))
+        self.interfaces_with(self.step.peerings.iter())
     }
 
     /// Like [`Self::external_interfaces`], but for all BgpPeers, because another load balancer still has their
     /// sessions.
     pub(crate) fn interfaces_before_hand_over(&self) -> Vec<&Interface> {
-        let with_session = self.step.announcements.bgp.sessions.values().map(|session| &session.peering);
-        self.interfaces_with(
-            with_session.chain(self.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref())),
-        )
+        let of_all_peers = self.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref());
+        self.interfaces_with(self.step.peerings.iter().chain(of_all_peers))
     }
 
     fn interfaces_with<'s>(&'s self, peerings: impl Iterator<Item = &'s Peering>) -> Vec<&'s Interface> {
-        let decided = &self.step.announcements;
-        let mut names: BTreeSet<&InterfaceName> = decided.interfaces.iter().chain(decided.arrivals.keys()).collect();
+        let mut names: BTreeSet<&InterfaceName> = self.step.interfaces.iter().collect();
         let mut hosts = self.report.gateways.clone();
         if let Some(node) = self.snapshot.nodes.get(&self.report.node) {
             hosts.extend(&node.addresses);

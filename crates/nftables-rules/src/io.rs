@@ -5,13 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Snapshot, Step};
+use ironlb_announce::Snapshot;
 use ironlb_model::{
     BlockedPath, EndpointsMap, HostFrame, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Outage, PathProbe,
     ProbeTag, RoutingNumbers, Timestamp,
 };
 
-use crate::{ConnectionDraining, Incarnations, LostNodes, MissingRules, OwnReport, ProxyMode, RulePlan};
+use crate::{ConnectionDraining, Incarnations, LostNodes, MissingRules, OwnReport, OwnStep, ProxyMode, RulePlan};
 
 /// The speaker's flags for the rules.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +41,7 @@ pub struct RuleDecision {
     pub is_current: bool,
     /// Set while it is out of date: when it was last current.
     pub last_contact: Option<Timestamp>,
-    pub step: Arc<Step>,
+    pub step: OwnStep,
     pub report: OwnReport,
     /// For each LAN: the other nodes whose hellos arrive.
     pub heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,

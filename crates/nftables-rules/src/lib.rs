@@ -19,6 +19,7 @@ mod io;
 mod machine;
 mod missing;
 mod node_macs;
+mod own_step;
 mod placement;
 mod plan;
 mod pod_failover;
@@ -28,6 +29,7 @@ pub use inputs::{ConnectionDraining, Incarnations, LostNodes, OwnReport, ProxyMo
 pub use io::{Accepted, Facts, Frame, Input, Output, ProxySettings, RuleDecision, RuleSettings, Sockets, Status};
 pub use machine::{CHECK_INTERVAL, RulesMachine};
 pub use missing::MissingRules;
+pub use own_step::OwnStep;
 pub use placement::Placement;
 pub use plan::RulePlan;
 pub use pod_failover::{ChosenPods, DeadNodes, ObservedPods, PodRules};

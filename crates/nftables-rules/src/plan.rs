@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::ptr;
 
 use ironlb_announce::{Memory, Vip, awaited, other_proxy, vips};
 use ironlb_model::{
-    AddressRange, Closed, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, Served,
+    AddressRange, Closed, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, Served, Service,
     is_link_local,
 };
 
@@ -128,24 +129,26 @@ impl RuleInputs<'_> {
     fn proxy_blocking_handover(&self) -> Option<&'static str> {
         let drains = self.draining != ConnectionDraining::Never;
         let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
-        let owns_vips = !self.step.announcements.layer2.is_empty();
+        let owns_vips = !self.step.elected.is_empty();
         if drains && is_cordoned && owns_vips { other_proxy(self.interfaces) } else { None }
     }
 
     fn retried_vips(&self, vips: &[Vip<'_>], family: IpFamily) -> Vec<IpAddr> {
-        let mut retried = Vec::new();
-        for vip in vips {
-            let mut placements =
-                vip.holders.served.iter().filter_map(|Served { service, .. }| self.placements.get(&service.id));
-            if placements.any(|placement| placement.retried.contains(&family)) {
-                retried.push(vip.address);
+        // By their place in memory, because comparing names for each vip would take a third of the plan.
+        let mut retried: Vec<*const Service> = Vec::new();
+        for (service, placement) in self.placements.beside(&self.snapshot.services) {
+            if placement.is_some_and(|placement| placement.retried.contains(&family)) {
+                retried.push(service);
             }
         }
-        retried
+        retried.sort_unstable();
+
+        let is_retried = |served: &Served<'_>| retried.binary_search(&ptr::from_ref(served.service)).is_ok();
+        vips.iter().filter(|vip| vip.holders.served.iter().any(is_retried)).map(|vip| vip.address).collect()
     }
 
     fn replies(&self, family: IpFamily) -> Option<Replies> {
-        let paths = self.step.announcements.gateways.paths.iter();
+        let paths = self.step.return_paths.iter();
         let paths: Vec<_> = paths.filter(|path| IpFamily::of(path.gateway) == family).cloned().collect();
         if paths.is_empty() {
             return None;
@@ -164,7 +167,7 @@ impl RuleInputs<'_> {
 
     /// The addresses in the advertised aggregates that cannot belong to another host.
     fn exclusive_aggregates(&self, family: IpFamily) -> Pool {
-        let advertised = self.step.announcements.bgp.aggregates().into_keys().map(AddressRange::prefix);
+        let advertised = self.step.aggregates.iter().copied().map(AddressRange::prefix);
         let advertised: Vec<AddressRange> = advertised.filter(|range| range.family() == family).collect();
 
         // Other hosts may have the excluded addresses, and those in the subnets of this node.

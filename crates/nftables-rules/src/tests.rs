@@ -36,7 +36,7 @@ struct Node0 {
 struct Decided {
     snapshot: Arc<Snapshot>,
     placements: ServiceMap<Placement>,
-    step: Step,
+    step: OwnStep,
     report: OwnReport,
 }
 
@@ -114,7 +114,7 @@ impl Node0 {
             snapshot: Objects::new(&self.site, &self.view.node, &mut Reducer::default()).reduced,
             placements: Reducer::default().update(&self.site.services, &self.site.endpoints, Placement::of),
             report: (&step.announcements.report).into(),
-            step,
+            step: (&step).into(),
         }
     }
 

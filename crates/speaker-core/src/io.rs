@@ -217,7 +217,7 @@ impl Decision {
             interfaces: Arc::clone(&self.interfaces),
             is_current: self.is_current,
             last_contact: self.last_contact,
-            step: Arc::clone(&self.step),
+            step: self.step.as_ref().into(),
             report: (&self.report.shared).into(),
             heard: self.heard.clone(),
             lost: self.lost.clone(),

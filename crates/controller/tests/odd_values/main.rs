@@ -203,7 +203,7 @@ fn plan_rules(snapshot: &ironlb_announce::FullSnapshot, view: &LocalView, step: 
         is_current: true,
         last_contact: None,
         proxy_changed_at: None,
-        step,
+        step: &step.into(),
         report: &(&step.announcements.report).into(),
         heard: &BTreeMap::new(),
         lost: &BTreeMap::new(),

@@ -281,14 +281,8 @@ impl Merged {
     }
 
     fn select(all: &EndpointsMap, services: &SharedMap<ServiceId, model::Service>) -> EndpointsMap {
-        // One pass over both replaces a search for each Service.
-        let mut all = all.iter().peekable();
-        let mut found = Vec::with_capacity(services.len());
-        for (service, _) in services.iter().filter(|(_, service)| service.has_address()) {
-            while all.next_if(|(other, _)| *other < service).is_some() {}
-            found.extend(all.next_if(|(other, _)| *other == service).map(|(id, one)| (id.clone(), Arc::clone(one))));
-        }
-        EndpointsMap::from_iter(found)
+        let with_address = all.beside(services).filter(|(service, _)| service.has_address());
+        with_address.filter_map(|(service, endpoints)| Some((service.id.clone(), Arc::clone(endpoints?)))).collect()
     }
 
     /// Returns the old endpoints.

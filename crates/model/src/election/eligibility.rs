@@ -7,7 +7,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crate::{
-    DrainCause, Endpoints, IpFamily, Node, NodeIndex, NodeName, NodeSet, Port, ReducedEndpoints, Service, TrafficPolicy,
+    DrainCause, Endpoints, IpFamily, Node, NodeIndex, NodeName, NodeSet, Port, ReducedEndpoints, Service, ShortVec,
+    TrafficPolicy,
 };
 
 /// A holder of a vip.
@@ -27,7 +28,7 @@ pub struct Served<'a> {
 pub struct Holders<'a> {
     family: IpFamily,
     /// The Services for which the vip is announced, in the order in which they got it.
-    pub served: Vec<Served<'a>>,
+    pub served: ShortVec<Served<'a>>,
     /// Each other Service, an older one, and a port that both have.
     pub clashes: Vec<(&'a Service, &'a Service, Port)>,
     /// True if no endpoint is usable, and all Services have `ironlb.io/announce: Always`. Each node then serves the vip
@@ -39,7 +40,7 @@ impl<'a> Holders<'a> {
     /// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the
     /// same time, and users change ports. Then the Service that got the address first is served.
     #[must_use]
-    pub fn new(family: IpFamily, mut served: Vec<Served<'a>>) -> Self {
+    pub fn new(family: IpFamily, mut served: ShortVec<Served<'a>>) -> Self {
         let is_served_without_endpoints = served.iter().all(|Served { service, endpoints }| {
             service.is_always_announced && !endpoints.is_some_and(|all| all.any_usable(family))
         });
@@ -282,8 +283,8 @@ mod tests {
         let local = Service { traffic_policy: TrafficPolicy::Local, ..service(&[]) };
         let always = Service { is_always_announced: true, ..local.clone() };
 
-        let local = Holders::new(IpFamily::V4, vec![Served { service: &local, endpoints: None }]);
-        let always = Holders::new(IpFamily::V4, vec![Served { service: &always, endpoints: None }]);
+        let local = Holders::new(IpFamily::V4, [Served { service: &local, endpoints: None }].into());
+        let always = Holders::new(IpFamily::V4, [Served { service: &always, endpoints: None }].into());
 
         assert!(local.are_local());
         assert!(local.any_local());

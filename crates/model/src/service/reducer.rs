@@ -38,6 +38,12 @@ impl<V: Clone + Eq> Reducer<V> {
             self.reduced = reduce_all(services, endpoints, reduce);
         }
         (self.services, self.endpoints) = (services.clone(), endpoints.clone());
+        self.last()
+    }
+
+    /// The result of the last call.
+    #[must_use]
+    pub fn last(&self) -> ServiceMap<V> {
         self.reduced.clone()
     }
 }
@@ -47,13 +53,13 @@ fn reduce_all<V: Eq>(
     endpoints: &EndpointsMap,
     reduce: impl Fn(&Service, &Endpoints) -> V,
 ) -> ServiceMap<V> {
-    let mut entries: Vec<(ServiceId, Arc<V>)> = Vec::new();
-    for (id, of_service) in endpoints.iter() {
-        let Some(service) = services.get(id) else { continue };
+    let mut entries: Vec<(ServiceId, Arc<V>)> = Vec::with_capacity(services.len());
+    for (service, of_service) in endpoints.beside(services) {
+        let Some(of_service) = of_service else { continue };
         let value = reduce(service, of_service);
         // Most Services have the same value, which then needs memory only once.
         let shared = entries.last().map(|(_, last)| last).filter(|last| ***last == value).cloned();
-        entries.push((id.clone(), shared.unwrap_or_else(|| Arc::new(value))));
+        entries.push((service.id.clone(), shared.unwrap_or_else(|| Arc::new(value))));
     }
     ServiceMap::from_iter(entries)
 }

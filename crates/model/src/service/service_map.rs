@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Endpoints, ServiceId};
+use crate::{Endpoints, Service, ServiceId, SharedMap};
 
 /// The usual number of entries in a chunk. Chosen: a change copies one chunk and the list of all chunks, so the square
 /// root of the number of Services is best.
@@ -48,6 +48,18 @@ impl<V> ServiceMap<V> {
     /// All entries, sorted by Service.
     pub fn iter(&self) -> impl Iterator<Item = (&ServiceId, &Arc<V>)> {
         self.chunks.iter().flat_map(|chunk| chunk.iter()).map(|(id, value)| (id, value))
+    }
+
+    /// Each of these Services with its value. Both maps have the same order, so one pass replaces a search for each.
+    pub fn beside<'a>(
+        &'a self,
+        services: &'a SharedMap<ServiceId, Service>,
+    ) -> impl Iterator<Item = (&'a Service, Option<&'a Arc<V>>)> {
+        let mut entries = self.iter().peekable();
+        services.iter().map(move |(id, service)| {
+            while entries.next_if(|(other, _)| *other < id).is_some() {}
+            (service.as_ref(), entries.next_if(|(other, _)| *other == id).map(|(_, value)| value))
+        })
     }
 
     /// Adds or replaces the value of a Service.
@@ -178,6 +190,22 @@ mod tests {
                     prop_assert_eq!(&found, &expected);
                 }
             }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn one_pass_finds_what_a_search_for_each_service_finds(
+            with_value in prop::collection::btree_set(0..150_u16, 0..100),
+            services in prop::collection::btree_set(0..150_u16, 0..100),
+        ) {
+            let map: EndpointsMap = with_value.into_iter().map(|number| entry(number, 0)).collect();
+            let ids = services.into_iter().map(|number| entry(number, 0).0);
+            let services = ids.map(|id| (id.clone(), Arc::new(Service { id, ..crate::testing::service(&[]) })));
+            let services = SharedMap::from(BTreeMap::from_iter(services));
+
+            let searched = services.iter().map(|(id, service)| (service.as_ref(), map.get(id)));
+            prop_assert!(map.beside(&services).eq(searched));
         }
     }
 

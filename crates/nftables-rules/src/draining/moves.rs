@@ -60,7 +60,7 @@ impl Moves {
 /// See [`Moves::announced`]. A speaker does not know the routes of the other nodes, so it hashes what they follow from.
 fn announced(RuleInputs { snapshot, step, report, .. }: &RuleInputs<'_>) -> BTreeMap<IpAddr, u64> {
     let mut announced: BTreeMap<_, _> = step.owners.owned_by(&report.node).map(|vip| (vip, 0)).collect();
-    let routes = &step.announcements.bgp.vips;
+    let routes = &step.routed;
     if routes.is_empty() {
         return announced;
     }
@@ -69,14 +69,14 @@ fn announced(RuleInputs { snapshot, step, report, .. }: &RuleInputs<'_>) -> BTre
     // clients would repeat SYNs throughout a rollout.
     let routing = snapshot.nodes.values().filter(|node| node.ready && !node.is_out_of_rotation());
     let of_nodes = fnv(routing.flat_map(|node| node.name.as_str().bytes()));
-    for vip in routes.keys() {
+    for vip in routes {
         *announced.entry(*vip).or_default() ^= of_nodes.wrapping_add(1);
     }
     for service in snapshot.services.values().filter(|service| service.traffic_policy == TrafficPolicy::Local) {
         let Some(pods) = snapshot.endpoints.get(&service.id).and_then(|all| ReducedEndpoints::on_nodes(all)) else {
             continue;
         };
-        for vip in service.addresses().filter(|vip| routes.contains_key(vip)) {
+        for vip in service.addresses().filter(|vip| routes.binary_search(vip).is_ok()) {
             let of_pods = fnv(pods.usable_nodes(IpFamily::of(vip)).flat_map(|node| node.as_str().bytes()));
             announced.entry(vip).and_modify(|hash| *hash = hash.wrapping_add(of_pods));
         }

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use ironlb_announce::{Vip, blocked_paths};
 use ironlb_model::{
     Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, ReducedEndpoints, ReportedInterface, Served,
-    SpeakerSummary, TrafficPolicy,
+    ShortVec, SpeakerSummary, TrafficPolicy,
 };
 
 use crate::inputs::is_on_link;
@@ -33,7 +33,7 @@ type Members<'a> = BTreeMap<&'a NodeName, Member<'a>>;
 /// The ring of one vip on one LAN.
 struct Ring<'a> {
     /// The other nodes, in the order in which a packet from this node visits them.
-    others: Vec<&'a Member<'a>>,
+    others: ShortVec<&'a Member<'a>>,
     /// True if the other nodes forward packets to this one.
     includes_own: bool,
 }
@@ -184,7 +184,7 @@ impl<'a> Rings<'a> {
         vip: &Vip<'_>,
         lan: &'m Members<'a>,
         is_wanted: impl Fn(&&Member<'_>) -> bool,
-    ) -> Vec<&'m Member<'a>> {
+    ) -> ShortVec<&'m Member<'a>> {
         if vip.in_bgp() {
             return lan.values().filter(is_wanted).take(MAX_OTHERS + 1).collect();
         }

@@ -30,13 +30,12 @@ pub(super) struct Candidate<'a> {
 impl RuleInputs<'_> {
     /// The vips for which this node gets new connections, or may have open ones.
     pub(super) fn vips_with_traffic(&self) -> Vec<Vip<'_>> {
-        let decided = &self.step.announcements;
         let own = self.step.owners.all().filter(|(_, node)| **node == self.report.node).map(|(vip, _)| vip);
         // A vip that this decision takes has no owner yet.
-        let own: BTreeSet<IpAddr> = own.chain(decided.layer2.keys().copied()).collect();
+        let own: BTreeSet<IpAddr> = own.chain(self.step.elected.iter().copied()).collect();
 
         let mut vips = self.vips_with_rules();
-        vips.retain(|vip| own.contains(&vip.address) || (vip.in_bgp() && !decided.bgp.sessions.is_empty()));
+        vips.retain(|vip| own.contains(&vip.address) || (vip.in_bgp() && !self.step.peerings.is_empty()));
         vips
     }
 }

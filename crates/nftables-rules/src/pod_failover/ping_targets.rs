@@ -1,9 +1,7 @@
 //! Which nodes are worth pings: those with a usable pod of a Service for which this node could choose another pod.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
-use ironlb_announce::{Announcements, WithholdCause};
 use ironlb_model::{Endpoints, EndpointsMap, NodeName, Replaced, ServiceId, Transport};
 
 use super::candidates::Candidate;
@@ -46,22 +44,12 @@ impl PingTargets {
         if service.ports.iter().all(|port| port.transport == Transport::Sctp) {
             return;
         }
-        let vips = service.vips(&inputs.snapshot.settings).filter(|vip| may_announce(*vip, &inputs.step.announcements));
+        // A node that gets a vip by a failover needs earlier replies.
+        let vips = service.vips(&inputs.snapshot.settings).filter(|vip| inputs.step.may_announce(*vip));
         for one in vips.filter_map(|vip| Candidate::new(vip, service, endpoints)) {
             if (2..=MAX_NODES).contains(&one.usable_nodes().count()) {
                 one.usable_nodes().for_each(|node| *self.counts.entry(node.clone()).or_default() += change);
             }
         }
     }
-}
-
-/// True also for the vips that this node may get by a failover, because it needs earlier replies then.
-fn may_announce(vip: IpAddr, decided: &Announcements) -> bool {
-    use WithholdCause::{ElectedElsewhere, OwnedElsewhere, OwnerCutOff};
-    decided.bgp.vips.contains_key(&vip)
-        || decided.layer2.contains_key(&vip)
-        || matches!(
-            decided.withheld.get(&vip),
-            Some(OwnedElsewhere { .. } | OwnerCutOff { .. } | ElectedElsewhere { .. })
-        )
 }

@@ -143,7 +143,7 @@ impl Failure {
             interfaces: Arc::new(self.node.view.interfaces.clone()),
             is_current: self.node.is_current,
             last_contact: self.last_contact,
-            step: Arc::new(step),
+            step,
             report,
             heard: self.heard.clone(),
             lost: self.lost.clone(),

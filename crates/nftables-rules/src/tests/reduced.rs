@@ -114,10 +114,10 @@ fn check((is_local, [is_shared, is_layer2], [s0, s1], new_pods): Case, reader: u
         put_pods(&mut node.site, "s0", pods);
         let reduced = Objects::new(&node.site, &node_name(reader), &mut reducer).reduced;
         let now = ironlb_testkit::seconds(seconds);
-        let decided =
-            Decided { step: step(&reduced, &node.view, &mut memories[0], now), snapshot: reduced, ..node.decide() };
+        let on_reduced = step(&reduced, &node.view, &mut memories[0], now);
         let complete = node.site.unreduced();
-        prop_assert_eq!(&decided.step, &step(&complete, &node.view, &mut memories[1], now));
+        prop_assert_eq!(&on_reduced, &step(&complete, &node.view, &mut memories[1], now));
+        let decided = Decided { step: (&on_reduced).into(), snapshot: reduced, ..node.decide() };
         let inputs = node.inputs(&decided);
         prop_assert_eq!(inputs.plan(), RuleInputs { snapshot: &complete, ..inputs }.plan());
     }

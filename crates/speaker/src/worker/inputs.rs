@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use ironlb_announce::{Objects, addresses_without_subnet};
 use ironlb_host::clock;
-use ironlb_k8s::send_if_changed;
 use ironlb_model::{Timestamp, WallTime};
 use ironlb_speaker_core::{Input, LocalFacts, pause_after};
 use tracing::debug;
@@ -49,9 +48,14 @@ impl Worker {
 
         // A send fails if the loop has ended, and `run` learns that from the jobs.
         if let Some(snapshot) = snapshot {
-            // The rules get the pods first, so that no decision finds older ones there.
-            send_if_changed(&self.context.rules.pods, snapshot.endpoints.clone());
+            let reduced_before = self.reducer.last();
             let objects = Objects::new(&snapshot, &self.context.node, &mut self.reducer);
+            // The rules get the pods first, so that no decision finds older ones there. If the change causes a decision,
+            // the rules read both together, and plan only once.
+            let causes_decision = objects.reduced.endpoints != reduced_before;
+            self.context.rules.pods.send_if_modified(|pods| {
+                std::mem::replace(pods, objects.pods.clone()) != objects.pods && !causes_decision
+            });
             pause = pause_after(&objects.reduced);
             let input = if is_listed { Input::Snapshot(objects) } else { Input::KeptSnapshot(objects) };
             let _ = self.context.to_machine.send(input).await;

@@ -70,6 +70,35 @@ fn a_new_pod_needs_a_load_only_during_a_failover() {
 }
 
 #[test]
+fn a_decision_needs_a_load_only_if_it_differs_in_what_the_rules_read() {
+    struct Row {
+        name: &'static str,
+        change: fn(&mut Step),
+        loads: u32,
+    }
+    let rows = [
+        Row { name: "another deadline", change: |step| step.wake_at = Some(Timestamp::from_millis(7)), loads: 0 },
+        Row { name: "other candidacies", change: |step| step.announcements.candidacies.clear(), loads: 0 },
+        Row { name: "other owners", change: |step| step.owners = Arc::default(), loads: 1 },
+        Row { name: "another election", change: |step| step.announcements.layer2.clear(), loads: 1 },
+    ];
+
+    for Row { name, change, loads } in rows {
+        let mut failure = Failure::new(3);
+        let mut facts = failure.facts();
+        failure.input(Input::Facts(facts.clone()));
+        let (loads_before, mut step) = (failure.loads, failure.node.step());
+        change(&mut step);
+        assert_ne!(step, failure.node.step(), "{name}");
+
+        Arc::make_mut(facts.decision.as_mut().unwrap()).step = (&step).into();
+        failure.input(Input::Facts(facts));
+
+        assert_eq!(failure.loads - loads_before, loads, "{name}");
+    }
+}
+
+#[test]
 fn a_round_of_probes_follows_the_load_that_a_waiting_answer_causes() {
     let mut failure = Failure { node: Node0::bgp(3), machine: machine(ConnectionDraining::Auto), ..Failure::new(3) };
     (failure.heard, failure.masquerade_mark) = (BTreeMap::new(), None);
