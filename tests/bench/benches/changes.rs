@@ -1,4 +1,4 @@
-//! The CPU time that one change costs a speaker, with three speakers and 1,000 announced Services.
+//! The CPU time and the passes over all Services that one change costs a speaker, with three speakers and 1,000 announced Services.
 //!
 //! `cargo bench -p ironlb-bench --bench changes -- layer2`, as root; or with `bgp`.
 
@@ -24,6 +24,12 @@ const SMALL_CHANGES: [(Change, &str); 2] =
 /// Services, it would be near 1.
 const RATIO_LIMIT: f64 = 0.25;
 
+/// The passes over all Services, each with its limit for one moved address. Measured: see `measure`.
+const PASSES: [(&str, &str, f64); 2] = [
+    ("decisions", "ironlb_speaker_decisions_total", 4.0),
+    ("plans of the rules", "ironlb_speaker_rule_plans_total", 2.5),
+];
+
 fn main() -> Result<ExitCode> {
     sandbox::run_role()?;
     let protocol = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).context("layer2 or bgp")?;
@@ -43,10 +49,16 @@ async fn measure(sandbox: &Sandbox, protocol: String) -> Result<bool> {
 
     let at_rest = cost(&cluster, None).await?;
     let what = |name: &str| format!("a speaker's CPU time for {name}, 1,000 Services, {protocol}");
+    let passes_before = passes(&cluster).await?;
     let moved = cost_of_one(&cluster, Change::MovedAddress, &at_rest).await?;
     figure(&what("a moved address"), &format!("{moved:.1?}"));
 
     let mut passed = true;
+    for (((name, _, limit), now), before) in PASSES.into_iter().zip(passes(&cluster).await?).zip(passes_before) {
+        let count = (now - before) as f64 / f64::from(CHANGES);
+        let what = format!("a speaker's {name} for a moved address, {protocol}");
+        passed &= row(&what, &format!("{count:.1}"), &limit.to_string(), count <= limit);
+    }
     for (change, name) in SMALL_CHANGES {
         let time = cost_of_one(&cluster, change, &at_rest).await?;
         let ratio = time.div_duration_f64(moved);
@@ -54,6 +66,12 @@ async fn measure(sandbox: &Sandbox, protocol: String) -> Result<bool> {
         passed &= row(&what(name), &format!("{ratio:.2} x ({time:.1?})"), &limit, ratio <= RATIO_LIMIT);
     }
     Ok(passed)
+}
+
+/// The counts of [`PASSES`] on n1, which gains or loses the address in each move.
+async fn passes(cluster: &ManyNodes) -> Result<[u64; 2]> {
+    let metrics = cluster.site.speakers().next().context("the speaker of n1")?.metrics().await?;
+    Ok(PASSES.map(|(_, metric, _)| metrics.sum(metric, &[])))
 }
 
 /// The CPU time that one change adds for the busiest speaker.

@@ -1,19 +1,25 @@
-//! The work of one decision for 10,000 Services: the controller's plan, and the speaker's election.
+//! The work of one decision for 10,000 Services: the controller's plan, and the speaker's election and rules.
 //!
 //! The limits are numbers of instructions, because those do not depend on the speed of the machine. The program counts
 //! them by running itself in valgrind's callgrind.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, ExitCode};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_announce::{LocalView, WithholdCause};
+use ironlb_announce::{LocalView, Objects, WithholdCause};
 use ironlb_bench::{Cluster, median_time, newcomer, row};
 use ironlb_controller_core::Limits;
 use ironlb_ipam::Overlay;
-use ironlb_model::{Snapshot, Timestamp, TrafficPolicy};
+use ironlb_model::{IpFamily, Reducer, RoutingNumbers, Snapshot, Timestamp, TrafficPolicy};
+use ironlb_nftables::Feature;
+use ironlb_nftables_rules::{
+    ConnectionDraining, Facts, Input, Output, ProxyMode, ProxySettings, RuleDecision, RuleSettings, RulesMachine,
+};
 use ironlb_testkit::site;
 
 const SERVICES: u32 = 10_000;
@@ -33,6 +39,7 @@ struct Case {
 fn main() -> Result<ExitCode> {
     let mut cases = controller_cases()?;
     cases.extend(speaker_cases());
+    cases.push(rules_case());
     if std::env::args().any(|argument| argument == COUNT) {
         cases.iter_mut().for_each(counted_decision);
         return Ok(ExitCode::SUCCESS);
@@ -99,15 +106,62 @@ fn speaker_cases() -> Vec<Case> {
         for n in 0..SERVICES {
             site::edit_service(&mut snapshot, &format!("s{n}"), |service| service.traffic_policy = policy);
         }
-        let mut view = LocalView::new(site::node_name(1));
-        view.candidates = (0..NODES).map(site::node_name).collect();
-        view.interfaces = site::interfaces(1);
+        let mut view = view_of_first_node();
         cases.push(election(&format!("{policy:?}, no owners yet"), without_owners, snapshot.clone(), view.clone()));
 
         accept_winners(&snapshot, &mut view);
         cases.push(election(&format!("{policy:?}, no change"), with_owners, snapshot, view));
     }
     cases
+}
+
+/// The plan of all nftables rules, and the tables that follow from it.
+fn rules_case() -> Case {
+    let facts = facts_for_rules();
+    let settings =
+        RuleSettings { numbers: RoutingNumbers::DEFAULT, draining: ConnectionDraining::Auto, pod_failover: true };
+    let decide = move || {
+        let mut machine = RulesMachine::new(settings);
+        machine.handle_input(Timestamp::ZERO, Input::Facts(facts.clone()));
+        let Some(Output::Load(plan)) = machine.poll_output() else { panic!("the first facts cause no load") };
+        let rules = &plan.rules[&IpFamily::V4];
+        assert!(rules.hops.as_ref().is_some_and(|hops| hops.len() > SERVICES as usize / 2), "most vips have no ring");
+        Feature::ALL.into_iter().filter_map(|feature| feature.table(IpFamily::V4, rules)).count()
+    };
+    Case { what: "speaker's rules: the plan and the tables".to_owned(), limit: 200, decide: Box::new(decide) }
+}
+
+/// All nodes are heard and forward, and each vip has an owner.
+fn facts_for_rules() -> Facts {
+    let mut site = site::site(NODES, SERVICES);
+    site.speakers.values_mut().for_each(|report| Arc::make_mut(report).forwards = [IpFamily::V4].into());
+    let mut view = view_of_first_node();
+    let Objects { reduced: snapshot, pods } = Objects::new(&site, &view.node, &mut Reducer::default());
+    accept_winners(&snapshot, &mut view);
+    let step = ironlb_announce::step(&snapshot, &view, &mut ironlb_announce::Memory::default(), Timestamp::ZERO);
+
+    let decision = RuleDecision {
+        snapshot,
+        is_current: true,
+        last_contact: None,
+        step: (&step).into(),
+        report: (&step.announcements.report).into(),
+        heard: view.interfaces.by_name.keys().map(|name| (name.clone(), view.candidates.clone())).collect(),
+        interfaces: Arc::new(view.interfaces),
+        lost: BTreeMap::new(),
+        incarnations: BTreeSet::new(),
+        move_requests: BTreeMap::new(),
+    };
+    let proxy = ProxySettings { mode: ProxyMode::Netfilter, masquerade_mark: Some(0x4000) };
+    Facts { decision: Some(Arc::new(decision)), pods, proxy, ..Facts::default() }
+}
+
+fn view_of_first_node() -> LocalView {
+    LocalView {
+        candidates: (0..NODES).map(site::node_name).collect(),
+        interfaces: site::interfaces(1),
+        ..LocalView::new(site::node_name(1))
+    }
 }
 
 /// Makes the winner of each election the owner of its vip.
