@@ -48,7 +48,7 @@ const TIMERS_PER_TURN: usize = 11;
 pub(crate) struct NodeRules {
     /// `None` while this speaker does not announce.
     pub(crate) decision: watch::Sender<Option<Arc<RuleDecision>>>,
-    /// The newest pods. Most of their changes cause no decision.
+    /// The newest pods. Most of their changes cause no decision, and the others may come without a notification.
     pub(crate) pods: watch::Sender<EndpointsMap>,
     pub(crate) status: watch::Receiver<RulesStatus>,
     pub(crate) packets: watch::Receiver<Packets>,
@@ -125,6 +125,8 @@ enum Wake {
 struct RulesLoop {
     machine: RulesMachine,
     channels: Channels,
+    /// The pods in the last facts.
+    pods: EndpointsMap,
     proxy: watch::Receiver<ProxySettings>,
     /// See [`kube_proxy::follow_last_change`].
     proxy_change: watch::Receiver<Option<Duration>>,
@@ -145,6 +147,7 @@ impl RulesLoop {
         let proxy_change = kube_proxy::follow_last_change(CHECK_INTERVAL, move || settings.pod_failover && is_stale());
         Self {
             machine: RulesMachine::new(settings),
+            pods: EndpointsMap::default(),
             proxy,
             proxy_change,
             tables: Tables::new(id),
@@ -204,17 +207,17 @@ impl RulesLoop {
 
     fn has_unread_facts(&self) -> bool {
         let Channels { decisions, pods, .. } = &self.channels;
-        let changes =
-            [decisions.has_changed(), pods.has_changed(), self.proxy.has_changed(), self.proxy_change.has_changed()];
-        changes.iter().any(|has_changed| matches!(has_changed, Ok(true)))
+        let changes = [decisions.has_changed(), self.proxy.has_changed(), self.proxy_change.has_changed()];
+        changes.iter().any(|has_changed| matches!(has_changed, Ok(true))) || *pods.borrow() != self.pods
     }
 
     fn read_facts(&mut self) -> Facts {
         // The decision is read first, so that the pods are never older.
         let decision = self.channels.decisions.borrow_and_update().clone();
+        self.pods = self.channels.pods.borrow_and_update().clone();
         Facts {
             decision,
-            pods: self.channels.pods.borrow_and_update().clone(),
+            pods: self.pods.clone(),
             proxy: *self.proxy.borrow_and_update(),
             proxy_change: *self.proxy_change.borrow_and_update(),
             boot_time: clock::boot_time(),

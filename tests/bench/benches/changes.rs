@@ -1,4 +1,5 @@
-//! The CPU time and the passes over all Services that one change costs a speaker, with three speakers and 1,000 announced Services.
+//! The CPU time and the passes over all Services that one change costs a speaker, with three speakers and 1,000
+//! announced Services.
 //!
 //! `cargo bench -p ironlb-bench --bench changes -- layer2`, as root; or with `bgp`.
 
@@ -57,7 +58,7 @@ async fn measure(sandbox: &Sandbox, protocol: String) -> Result<bool> {
     for (((name, _, limit), now), before) in PASSES.into_iter().zip(passes(&cluster).await?).zip(passes_before) {
         let count = (now - before) as f64 / f64::from(CHANGES);
         let what = format!("a speaker's {name} for a moved address, {protocol}");
-        passed &= row(&what, &format!("{count:.1}"), &limit.to_string(), count <= limit);
+        passed &= row(&what, &format!("{count:.1}"), &format!("1 to {limit}"), (1.0..=limit).contains(&count));
     }
     for (change, name) in SMALL_CHANGES {
         let time = cost_of_one(&cluster, change, &at_rest).await?;

@@ -50,11 +50,15 @@ impl Worker {
         if let Some(snapshot) = snapshot {
             let reduced_before = self.reducer.last();
             let objects = Objects::new(&snapshot, &self.context.node, &mut self.reducer);
-            // The rules get the pods first, so that no decision finds older ones there. If the change causes a decision,
-            // the rules read both together, and plan only once.
-            let causes_decision = objects.reduced.endpoints != reduced_before;
-            self.context.rules.pods.send_if_modified(|pods| {
-                std::mem::replace(pods, objects.pods.clone()) != objects.pods && !causes_decision
+            // The rules get the pods first, so that no decision finds older ones there. If a decision follows, only that
+            // wakes them, and they plan once for both. But while they choose the pods, each change is urgent.
+            let rules = &self.context.rules;
+            let is_deferred =
+                objects.reduced.endpoints != reduced_before && rules.status.borrow().decided.avoided.is_empty();
+            rules.pods.send_if_modified(|pods| {
+                let has_changed = *pods != objects.pods;
+                pods.clone_from(&objects.pods);
+                has_changed && !is_deferred
             });
             pause = pause_after(&objects.reduced);
             let input = if is_listed { Input::Snapshot(objects) } else { Input::KeptSnapshot(objects) };
