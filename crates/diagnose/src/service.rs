@@ -1,5 +1,6 @@
 //! The state of a Service: whether it has its address, and whether the address is announced.
 
+use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -33,7 +34,9 @@ pub fn service_conditions(
 }
 
 fn describe_vip(vip: &Vip, service: &Service) -> String {
-    let mut text = vip.address.to_string();
+    // Each round builds this text for all Services, so it has room for the usual case from the start.
+    let mut text = String::with_capacity(48);
+    let _ = write!(text, "{}", vip.address);
     if let Some(eip) = &vip.eip {
         text.push_str(" from Eip ");
         text.push_str(eip.as_str());
