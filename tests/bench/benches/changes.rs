@@ -25,10 +25,10 @@ const SMALL_CHANGES: [(Change, &str); 2] =
 /// Services, it would be near 1.
 const RATIO_LIMIT: f64 = 0.25;
 
-/// The passes over all Services, each with its limit for one moved address. Measured: see `measure`.
+/// The passes over all Services, each with its limit for one moved address. Measured in Layer 2: 2.7 and 2.5.
 const PASSES: [(&str, &str, f64); 2] = [
-    ("decisions", "ironlb_speaker_decisions_total", 4.0),
-    ("plans of the rules", "ironlb_speaker_rule_plans_total", 2.5),
+    ("decisions", "ironlb_speaker_decisions_total", 3.5),
+    ("plans of the rules", "ironlb_speaker_rule_plans_total", 3.0),
 ];
 
 fn main() -> Result<ExitCode> {

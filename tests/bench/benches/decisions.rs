@@ -128,7 +128,7 @@ fn rules_case() -> Case {
         assert!(rules.hops.as_ref().is_some_and(|hops| hops.len() > SERVICES as usize / 2), "most vips have no ring");
         Feature::ALL.into_iter().filter_map(|feature| feature.table(IpFamily::V4, rules)).count()
     };
-    Case { what: "speaker's rules: the plan and the tables".to_owned(), limit: 200, decide: Box::new(decide) }
+    Case { what: "speaker's rules: the plan and the tables".to_owned(), limit: 140, decide: Box::new(decide) }
 }
 
 /// All nodes are heard and forward, and each vip has an owner.
