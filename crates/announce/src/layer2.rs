@@ -64,7 +64,7 @@ pub(crate) fn decide(
     candidates: &Candidates<'_>,
 ) -> Layer2Decision {
     let mut round = Round::new(snapshot, view, memory, candidates);
-    // Lists that grow are copied several times, and each copy needs new pages from the kernel.
+    // Reserving the capacity avoids reallocations, which cause page faults with thousands of vips.
     let mut found = (Vec::with_capacity(vips.len()), Vec::with_capacity(vips.len()));
     found.extend(vips.iter().filter(|vip| vip.in_layer2()).map(|vip| round.find_eligible_nodes(vip)));
     let (elections, standings) = found;

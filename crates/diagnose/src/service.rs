@@ -34,7 +34,7 @@ pub fn service_conditions(
 }
 
 fn describe_vip(vip: &Vip, service: &Service) -> String {
-    // Each round builds this text for all Services, so it has room for the usual case from the start.
+    // Each round builds this string for all Services. The capacity is enough for most, and avoids reallocations.
     let mut text = String::with_capacity(48);
     let _ = write!(text, "{}", vip.address);
     if let Some(eip) = &vip.eip {

@@ -1,4 +1,4 @@
-//! A connection to the kernel for requests about interfaces, neighbors and routing rules.
+//! A connection to the kernel to read interfaces and neighbors, and to change routes. `route.rs` has the lookups.
 
 use std::io;
 

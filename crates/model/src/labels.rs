@@ -8,8 +8,8 @@ use serde::ser::{Serialize, Serializer};
 
 /// The labels of an object, or a Service's `spec.selector`. Each key occurs once.
 ///
-/// One text and not a map: ironlb holds the labels of ten thousand Services, and the smallest map needs more than half
-/// a KiB (measured). A kept snapshot stores the labels as a map.
+/// They are stored in one string, because ironlb holds the labels of ten thousand Services, and the smallest map needs
+/// more than half a KiB (measured). A kept snapshot stores the labels as a map.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Labels {
     /// Each key and its value, sorted by key.

@@ -134,8 +134,8 @@ impl RuleInputs<'_> {
     }
 
     fn retried_vips(&self, vips: &[Vip<'_>], family: IpFamily) -> Vec<IpAddr> {
-        // `vips` borrows its Services from this snapshot, so a pointer identifies each. A search by name for each vip
-        // would take a quarter of the plan.
+        // `vips` borrows its Services from this snapshot, so pointers can be compared. A lookup by name for each vip
+        // would take about a quarter of the time of a plan.
         let mut retried: Vec<*const Service> = Vec::new();
         for (service, placement) in self.placements.beside(&self.snapshot.services) {
             if placement.is_some_and(|placement| placement.retried.contains(&family)) {

@@ -11,8 +11,8 @@ use ironlb_host::route::{
 use ironlb_model::{DefaultGateway, Interface, InterfaceName, IpFamily, Prefix, Timestamp};
 use tracing::{debug, info};
 
-/// How long answers for `can_reach:` and the gateways are valid while no interface changes. Chosen: a look-up costs 8
-/// us (measured).
+/// How long answers for `can_reach:` and the gateways are valid while no interface changes. Chosen: a lookup needs only
+/// a few system calls.
 const INTERFACE_LOOKUP_LIFETIME: Duration = Duration::from_secs(5);
 
 /// How long answers for aggregates are valid. Chosen: an aggregate costs six look-ups, and an administrator who adds a

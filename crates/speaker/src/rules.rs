@@ -48,7 +48,7 @@ const TIMERS_PER_TURN: usize = 11;
 pub(crate) struct NodeRules {
     /// `None` while this speaker does not announce.
     pub(crate) decision: watch::Sender<Option<Arc<RuleDecision>>>,
-    /// The newest pods. Most of their changes cause no decision, and the others may come without a notification.
+    /// The newest pods. Most of their changes cause no decision. A change that causes one may not wake the receiver.
     pub(crate) pods: watch::Sender<EndpointsMap>,
     pub(crate) status: watch::Receiver<RulesStatus>,
     pub(crate) packets: watch::Receiver<Packets>,

@@ -28,8 +28,8 @@ const FIRST_DELAY: Duration = Duration::from_millis(200);
 /// The loop is woken at most this much after the objects became out of date, or current again.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The time between two checks while no contact is overdue. Chosen: objects are out of date 6 s after the end of a
-/// watch at the earliest, and 5 s after a read was due.
+/// The time between two checks while no contact is overdue. Chosen: shorter than the delays before objects are out of
+/// date. These are at least 6 s after a watch fails, and 5 s after a read is due.
 pub(super) const CALM_INTERVAL: Duration = Duration::from_secs(4);
 
 /// While the objects are out of date, the log says so this often.

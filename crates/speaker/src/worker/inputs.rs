@@ -50,8 +50,8 @@ impl Worker {
         if let Some(snapshot) = snapshot {
             let reduced_before = self.reducer.last();
             let objects = Objects::new(&snapshot, &self.context.node, &mut self.reducer);
-            // The rules get the pods first, so that no decision finds older ones there. If a decision follows, only that
-            // wakes them, and they plan once for both. But while they choose the pods, each change is urgent.
+            // The rules get the pods first, so that no decision finds older ones there. If a decision follows, the pods
+            // are stored without waking the rules, so one plan covers both. During a pod failover, each change wakes them.
             let rules = &self.context.rules;
             let is_deferred =
                 objects.reduced.endpoints != reduced_before && rules.status.borrow().decided.avoided.is_empty();
