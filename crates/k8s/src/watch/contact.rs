@@ -167,3 +167,25 @@ async fn revision(nodes: &Api<Node>) -> Result<Option<ResourceVersion>, WatchErr
         Err(error) => Err(error),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn restore_wakes_the_loop_without_waiting_for_the_next_check() {
+        let contact = Contact { stores: Vec::new(), reads: Mutex::new(Reads::new(now())), doubted: Signal::default() };
+        let (signal, begun) = (Signal::default(), tokio::time::Instant::now());
+        let restore = async {
+            contact.record_answer(Some(ResourceVersion(900)));
+            contact.record_answer(Some(ResourceVersion(300)));
+            signal.raised().await;
+        };
+
+        tokio::select! {
+            biased;
+            never = contact.report_changes(signal.clone()) => never,
+            () = restore => assert_eq!(begun.elapsed(), Duration::ZERO),
+        }
+    }
+}
