@@ -120,9 +120,9 @@ speaker:
   # How often the owner of a Layer 2 address announces it again, such as 30s, 5m or 1h. This corrects wrong ARP and NDP entries in routers.
   # A node sends at most one such frame per second. 0s disables this.
   announceRefresh: 60s
-  # What the node label node.kubernetes.io/exclude-from-external-load-balancers does. `lastResort`: a node that gets the label hands its
-  # addresses over. It takes an address only if no other node can. `strict`: it hands its addresses over and never
-  # announces. `ignore`: the label has no effect.
+  # What the node label node.kubernetes.io/exclude-from-external-load-balancers does, with any value. `lastResort`: a node that gets
+  # the label hands its addresses over. It takes an address only if no other node can, and keeps a BGP route with a low preference
+  # while a router has only one other path. `strict`: it hands its addresses over and never announces. `ignore`: the label has no effect.
   # kubeadm labels every control-plane node.
   excludeLabel: lastResort
   # After a boot, a node waits for the health check of kube-proxy and then for this time (0s to 600s, or 1m to 10m) before it advertises by BGP.

@@ -4,7 +4,8 @@
 //! preference. The plan is the same for all peers. [`BgpPlan::routes`] makes the routes for one peer.
 //!
 //! A node that is cordoned or drained withdraws a vip only if each of its routers has the vip from a better node. So if
-//! all nodes are cordoned, no node withdraws a vip.
+//! all nodes are cordoned, no node withdraws a vip. A node that gives way only because of the exclude label keeps a backup
+//! route, until each of its routers has the vip from two better nodes.
 
 mod advertised;
 mod aggregates;

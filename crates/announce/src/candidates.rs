@@ -57,7 +57,7 @@ pub(crate) struct Candidate<'a> {
 
 impl Candidate<'_> {
     fn is_healthy(&self) -> bool {
-        self.rank.preference == Preference::Healthy
+        self.rank.without_label().preference == Preference::Healthy
             && self.node.ready
             && !self.is_unhealthy
             && self.faults.has_healthy_kube_proxy()
@@ -66,6 +66,16 @@ impl Candidate<'_> {
     /// True if `other` is the better node, so that this one withdraws the routes that `other` advertises too.
     pub(crate) fn leaves_routes_to(&self, other: &Self) -> bool {
         other.is_working && self.rank.gives_way_to(other.rank)
+    }
+
+    /// True if this node would leave its routes to `other` even if neither had the label that excludes nodes.
+    pub(crate) fn leaves_routes_regardless_of_label(&self, other: &Self) -> bool {
+        other.is_working && self.rank.without_label().gives_way_to(other.rank.without_label())
+    }
+
+    /// True if the node can replace the routes of a node that has stopped.
+    pub(crate) fn has_working_proxy(&self) -> bool {
+        self.is_working && self.faults.has_healthy_kube_proxy()
     }
 
     /// True if clients behind the gateway of this Eip may get no replies from the node.
@@ -87,11 +97,11 @@ impl Candidate<'_> {
     }
 }
 
-/// The nodes between which a cordon moves the vips of one family. Connection draining works on all of them.
+/// The nodes between which a cordon can move the vips of one family, because connection draining works on them.
 #[derive(Debug)]
 pub(crate) struct Cordon {
     pub(crate) cordoned: NodeSet,
-    pub(crate) healthy: NodeSet,
+    pub(crate) forwarding: NodeSet,
 }
 
 /// The nodes by the quality of their links to one LAN.
@@ -142,7 +152,7 @@ pub(crate) struct Candidates<'a> {
     pub(crate) tiers: Rc<[NodeSet]>,
     /// The nodes that are not drained.
     pub(crate) not_drained: NodeSet,
-    /// The nodes without the label that excludes nodes from load balancing.
+    /// The nodes that the exclude label does not make a last resort.
     pub(crate) not_excluded: NodeSet,
     /// See [`Memory::excluded_vips`].
     pub(crate) excluded_vips: BTreeSet<IpAddr>,
@@ -157,8 +167,9 @@ pub(crate) struct Candidates<'a> {
     /// The nodes whose kubelet and kube-proxy have both stopped, as when k3s exits. They send connections to pods that
     /// may be gone.
     pub(crate) stopped: NodeSet,
-    /// The nodes of the best preference that are Ready, are not in [`LocalView::unhealthy`], and whose kube-proxy answers.
-    pub(crate) healthy: NodeSet,
+    /// The nodes that are Ready and not cordoned, are not in [`LocalView::unhealthy`], and have a network and a kube-proxy
+    /// that answers.
+    healthy: NodeSet,
     /// A family is missing if no cordoned node hands its vips over.
     pub(crate) cordons: BTreeMap<IpFamily, Cordon>,
     /// For each Eip and family: the nodes whose forwarded packets do not arrive.
@@ -197,15 +208,16 @@ impl<'a> Candidates<'a> {
         let has_kube_proxy = nodes.iter().any(|one| one.faults.has_healthy_kube_proxy());
         let chosen_first = |role| NodeSet::of(&nodes, |one| !one.faults.is_chosen_last(role, has_kube_proxy));
         let first_owners = chosen_first(Role::Layer2Owner);
-        let preferences = [Preference::Healthy, Preference::Impaired, Preference::Excluded, Preference::Disconnected];
 
         Self {
             own: index.get(&view.node),
             why_not_candidate: why_not_candidate(snapshot, view),
-            by_preference: preferences.map(|wanted| NodeSet::of(&nodes, |one| one.rank.preference == wanted)).into(),
+            by_preference: Preference::ALL
+                .map(|wanted| NodeSet::of(&nodes, |one| one.rank.preference == wanted))
+                .into(),
             tiers: tiers(&nodes, &first_owners),
             not_drained: NodeSet::of(&nodes, |one| one.rank.drain.is_none()),
-            not_excluded: NodeSet::of(&nodes, |one| !one.node.excluded),
+            not_excluded: NodeSet::of(&nodes, |one| !view.exclude_label.makes_last_resort(one.node)),
             excluded_vips: memory.excluded_vips.clone(),
             connected: NodeSet::of(&nodes, |one| one.rank.preference != Preference::Disconnected),
             first_owners,
@@ -246,10 +258,22 @@ impl<'a> Candidates<'a> {
         self.data_paths.get(&(role, IpFamily::of(vip)))
     }
 
+    /// The healthy nodes to which an owner may hand over a vip that `able` can announce.
+    ///
+    /// A node with the exclude label counts only if all of `able` have it. Other nodes see no owner during an offer, so
+    /// they elect any node without the label first, even a cordoned one.
+    pub(crate) fn healthy_successors(&self, able: &NodeSet) -> NodeSet {
+        let mut healthy = self.healthy.clone();
+        if able.overlap(&self.not_excluded).is_some() {
+            healthy.intersect(&self.not_excluded);
+        }
+        healthy
+    }
+
     /// True if the exclude label applies to `node`, and one of the `others` is healthy and lacks the label.
     pub(crate) fn is_excluded_beside_healthy(&self, node: usize, others: &NodeSet) -> bool {
         // Not `self.healthy`, which is empty in a cluster without kube-proxy.
-        self.nodes[node].rank.preference == Preference::Excluded
+        matches!(self.nodes[node].rank.preference, Preference::Excluded | Preference::ExcludedAndImpaired)
             && others
                 .iter()
                 .any(|n| self.nodes[n].rank.preference == Preference::Healthy && self.first_owners.contains(n))
@@ -346,8 +370,7 @@ fn cordons(nodes: &[Candidate<'_>], view: &LocalView) -> BTreeMap<IpFamily, Cord
     for family in IpFamily::ALL {
         let cordoned = NodeSet::of(nodes, |one| one.node.cordoned && one.forwards(family));
         if !cordoned.is_empty() {
-            let healthy = NodeSet::of(nodes, |one| one.is_healthy() && one.forwards(family));
-            cordons.insert(family, Cordon { cordoned, healthy });
+            cordons.insert(family, Cordon { cordoned, forwarding: NodeSet::of(nodes, |one| one.forwards(family)) });
         }
     }
     cordons

@@ -332,6 +332,7 @@ mod tests {
         view.established.insert("leaf".to_owned(), session);
         let route = crate::bgp::VipRoute {
             is_drained: false,
+            is_backup: false,
             is_last_resort: false,
             eip: site.eips.values().next().unwrap().clone(),
             service: site.services.keys().next().unwrap().clone(),

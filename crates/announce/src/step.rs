@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, InterfaceChoice, NodeName, Timestamp};
+use ironlb_model::{Eip, ExcludeLabel, InterfaceChoice, NodeName, Timestamp};
 
 use crate::decide::decide_on;
 use crate::owners::Owners;
@@ -23,6 +23,8 @@ pub struct Step {
     /// into [`LocalView::proxy_answers`].
     pub probes: BTreeSet<ProxyProbe>,
     pub owners: Arc<Owners>,
+    /// The setting that this round has used.
+    pub exclude_label: ExcludeLabel,
     /// The `can_reach:` targets in the Eips of the vips, including deleted Eips. See [`can_reach_targets`].
     pub targets_of_vips: BTreeSet<IpAddr>,
     /// When the next round is due if nothing changes before.
@@ -64,7 +66,8 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
         owners.next_change(),
     ];
     let targets_of_vips = vips.iter().filter_map(|vip| can_reach_target(vip.eip.as_deref()?)).collect();
-    Step { announcements, probes, owners, targets_of_vips, wake_at: deadlines.into_iter().flatten().min() }
+    let wake_at = deadlines.into_iter().flatten().min();
+    Step { announcements, probes, owners, exclude_label: view.exclude_label, targets_of_vips, wake_at }
 }
 
 /// The addresses whose routes the caller looks up for [`LocalView::can_reach`]. The target of a deleted Eip stays among

@@ -180,7 +180,7 @@ fn before_reboot(
     let address = vip.address;
     let mut steps = Vec::new();
     for (name, _) in announcers.answering(address) {
-        let Some(node) = snapshot.nodes.get(&name).filter(|node| node.cordoned || node.drain.is_some()) else {
+        let Some(node) = snapshot.nodes.get(&name).filter(|node| node.is_in_maintenance()) else {
             continue;
         };
         let Some(report) = snapshot.speakers.get(&name) else { continue };

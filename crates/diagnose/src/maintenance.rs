@@ -190,9 +190,10 @@ pub(crate) fn bgp_advice(node: &Node, name: impl Display) -> Option<String> {
             "a route that no other node can replace stays with a lower preference, so {CHECK_ROUTER}"
         ));
     }
+    let unless = if node.excluded { "" } else { " and is not excluded from load balancing" };
     node.cordoned.then(|| {
         format!(
-            "a route leaves within 15 s of the cordon if another node advertises it to the same router; \
+            "a route leaves within 15 s of the cordon if another node advertises it to the same router{unless}; \
              if it stays, run kubectl annotate node {name} {DRAIN}=true, which lowers its preference and can reset \
              open connections, and then {CHECK_ROUTER}"
         )

@@ -73,7 +73,13 @@ impl Node {
     /// True if the node should leave its traffic to other nodes.
     #[must_use]
     pub fn is_out_of_rotation(&self) -> bool {
-        self.cordoned || self.excluded || self.drain.is_some()
+        self.excluded || self.is_in_maintenance()
+    }
+
+    /// True if the node is cordoned or drained.
+    #[must_use]
+    pub fn is_in_maintenance(&self) -> bool {
+        self.cordoned || self.drain.is_some()
     }
 
     /// Every address of the Node object. A Service must not get any of them.

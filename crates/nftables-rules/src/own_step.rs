@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_announce::{Announcements, Owners, Step, WithholdCause};
-use ironlb_model::{InterfaceName, Peering, Prefix, ReturnPath};
+use ironlb_model::{ExcludeLabel, InterfaceName, Peering, Prefix, ReturnPath};
 
 /// The part of a [`Step`] that the rules read.
 ///
@@ -29,6 +29,7 @@ pub struct OwnStep {
     /// The advertised aggregates.
     pub(crate) aggregates: Vec<Prefix>,
     pub(crate) return_paths: Vec<ReturnPath>,
+    pub(crate) exclude_label: ExcludeLabel,
 }
 
 impl From<&Step> for OwnStep {
@@ -55,6 +56,7 @@ impl From<&Step> for OwnStep {
             peerings: bgp.sessions.values().map(|session| session.peering.clone()).collect(),
             aggregates: bgp.aggregates().into_keys().collect(),
             return_paths: gateways.paths.clone(),
+            exclude_label: step.exclude_label,
         }
     }
 }

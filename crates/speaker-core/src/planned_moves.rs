@@ -52,8 +52,7 @@ impl PlannedMoves {
             };
             // With BGP, a node that returns moves connections too. An old failure would reset them although the filter
             // is gone.
-            let returns = before.is_out_of_rotation() && !node.is_out_of_rotation();
-            let needs_check = is_request(&before, node) || (returns && has_blocked_paths);
+            let needs_check = is_request(&before, node) || (is_return(&before, node) && has_blocked_paths);
             if !needs_check {
                 continue;
             }
@@ -82,7 +81,8 @@ impl PlannedMoves {
 
     /// See [`LocalView::is_returning`](ironlb_announce::LocalView::is_returning).
     pub(crate) fn is_returning(&self) -> bool {
-        self.wait.as_ref().is_some_and(|wait| wait.before.is_out_of_rotation())
+        let Some(Wait { before, .. }) = &self.wait else { return false };
+        self.nodes.get(&before.name).is_some_and(|node| is_return(before, node))
     }
 
     /// The snapshot without the request that waits. To other nodes, this looks like a slow watch.
@@ -107,6 +107,12 @@ fn is_request(before: &Node, node: &Node) -> bool {
         || (node.excluded && !before.excluded)
         || (node.drain.is_some() && before.drain.is_none())
         || !node.takes.is_subset(&before.takes)
+}
+
+/// True if this change of a Node can bring traffic back to it. All nodes may have the label that excludes them, so a node
+/// can return with that label.
+fn is_return(before: &Node, node: &Node) -> bool {
+    !node.is_in_maintenance() && (before.is_in_maintenance() || (before.excluded && !node.excluded))
 }
 
 fn has_same_requests(before: &Node, node: &Node) -> bool {

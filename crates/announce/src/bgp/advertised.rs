@@ -11,6 +11,7 @@ use super::identity::{default_conf, rack_of};
 use super::routers::Routers;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
+use crate::elect::best_of;
 use crate::eligibility::{Judge, Judgment};
 use crate::kube_proxy::LONGEST_WAIT;
 use crate::reporter::reports_for;
@@ -35,8 +36,11 @@ pub struct VipRoute {
     /// True if this node is drained. Routers then prefer other routes. A plain cordon does not do that, because open
     /// connections do not survive a move to another subnet.
     pub is_drained: bool,
-    /// True if this node cannot reach the endpoints on other nodes, or has a broken data path. Routers then use
-    /// its route only if they have no other.
+    /// True if this node has the exclude label, and keeps the route only for a failure of the one better node. Routers
+    /// prefer the route of that node.
+    pub is_backup: bool,
+    /// True if this node cannot reach the endpoints on other nodes, has a broken data path, or has stopped. Routers then
+    /// use its route only if they have no other.
     pub is_last_resort: bool,
     /// True if the route only lasts while a terminating pod serves. Routers use it until the node of the new pod
     /// advertises the vip.
@@ -122,6 +126,8 @@ struct Inputs<'a> {
     sessions: &'a BTreeMap<String, SessionSpec>,
     /// The nodes that are better than this one. This node withdraws vips if they advertise the vips to its routers.
     better: NodeSet,
+    /// The nodes that would be better even if no node had the exclude label.
+    better_without_label: NodeSet,
     /// While this node is booting or returning: the nodes that advertise vips in its place.
     stand_ins: NodeSet,
     routers: Routers<'a>,
@@ -141,6 +147,8 @@ impl<'a> Inputs<'a> {
     ) -> Self {
         let own = candidates.own.map(|own| &candidates.nodes[own]);
         let better = NodeSet::of(&candidates.nodes, |other| own.is_some_and(|own| own.leaves_routes_to(other)));
+        let better_without_label =
+            NodeSet::of(&candidates.nodes, |other| own.is_some_and(|own| own.leaves_routes_regardless_of_label(other)));
         let delays_routes = memory.boot.is_some() || view.is_returning;
         let working = NodeSet::of(&candidates.nodes, |candidate| candidate.is_working);
         let stand_ins = if delays_routes { working.overlap(&candidates.first_advertisers) } else { None };
@@ -148,6 +156,7 @@ impl<'a> Inputs<'a> {
         Self {
             routers: Routers::new(snapshot, candidates, sessions),
             better,
+            better_without_label,
             stand_ins: stand_ins.unwrap_or_else(|| candidates.index.none()),
             without_session: nodes_without_session(snapshot, candidates, sessions),
             of_rack: nodes_of_own_rack(snapshot, candidates),
@@ -205,15 +214,14 @@ impl<'a> Inputs<'a> {
 
         // A route that this node leaves to better nodes stays until its graceful shutdown has ended.
         let mut withdraw_at = kept_until;
-        let is_drained = !candidates.not_drained.contains(own);
-        if kept_until.is_none()
-            && let Some(cause) = self.why_left_to_others(own, &nodes, &facts.by_router)
-        {
-            withdraw_at = self.end_of_graceful_shutdown(vip.address);
-            if withdraw_at.is_none() {
-                return Err(cause);
-            }
+        let is_left_to_others = kept_until.is_none() && each_router_has(&facts.by_router, &nodes, &self.better);
+        let is_backup = is_left_to_others && self.needs_backup(&nodes, &facts.by_router);
+        if is_left_to_others && !is_backup {
+            withdraw_at = Some(self.end_of_graceful_shutdown(vip.address).ok_or_else(|| self.why_left_to_others(own))?);
         }
+        let is_last_resort = candidates.health.lowers_preference(vip)
+            || self.lacks_data_path(own, vip, eip, &nodes)
+            || (withdraw_at.is_none() && self.has_stopped(own, vip, eip, &nodes));
 
         Ok(VipRoute {
             eip: Arc::clone(eip),
@@ -222,8 +230,9 @@ impl<'a> Inputs<'a> {
             weight: (vip.holders.are_local() && eip.routes.weighted).then(|| weight(view, vip)),
             others: self.other_next_hops(own, &nodes),
             has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
-            is_drained,
-            is_last_resort: candidates.health.lowers_preference(vip) || self.lacks_data_path(own, vip, eip, &nodes),
+            is_drained: !candidates.not_drained.contains(own),
+            is_backup,
+            is_last_resort,
             is_pod_replaced: kept_until.is_some(),
             withdraw_at,
         })
@@ -239,6 +248,15 @@ impl<'a> Inputs<'a> {
         // broken data path when they make that choice, so a successor need not be in `nodes`.
         let mut able = successors.iter().filter(|n| nodes.contains(*n) || vip.holders.may_need_different_nodes());
         able.any(|n| self.candidates.nodes[n].has_routes(eip, family))
+    }
+
+    /// True if the kubelet and the kube-proxy of this node have stopped, and a node with a working kube-proxy advertises
+    /// the vip too. With `Local`, this node uses only its own pods, and withdraws the vip when they are no longer ready.
+    fn has_stopped(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
+        let mut able = nodes.iter().map(|n| &self.candidates.nodes[n]);
+        self.candidates.stopped.contains(own)
+            && !vip.holders.are_local()
+            && able.any(|other| other.has_working_proxy() && other.has_routes(eip, IpFamily::of(vip.address)))
     }
 
     /// Until when this node keeps its route for a terminating pod, because `successors` may still wait for kube-proxy.
@@ -284,15 +302,26 @@ impl<'a> Inputs<'a> {
         is_served && !self.memory.advertised.contains(&vip)
     }
 
-    /// Why this node withdraws a vip; `None` if this node advertises the vip. It withdraws the vip only if each router
-    /// has a better node that can take the vip.
-    fn why_left_to_others(&self, own: usize, nodes: &NodeSet, by_router: &[NodeSet]) -> Option<WithholdCause> {
-        let better = nodes.overlap(&self.better)?;
-        if by_router.iter().any(|others| others.overlap(&better).is_none()) {
-            return None;
-        }
-        let drain = self.candidates.nodes.get(own)?.node.drain;
-        Some(drain.map_or(WithholdCause::OthersPreferred, |cause| WithholdCause::Draining { cause }))
+    /// True if this node gives way only because of the exclude label, and one of its routers would then have a single
+    /// path. Without hellos, this node would notice the failure of that path only when a Lease expires.
+    fn needs_backup(&self, nodes: &NodeSet, by_router: &[NodeSet]) -> bool {
+        !each_router_has(by_router, nodes, &self.better_without_label)
+            && by_router.iter().any(|others| self.count_better_paths(others, nodes) < 2)
+    }
+
+    /// From how many better nodes a router gets a vip, if `others` have a session with it. Only the best of them count,
+    /// because the rest withdraw the vip themselves.
+    fn count_better_paths(&self, others: &NodeSet, nodes: &NodeSet) -> usize {
+        let mut better = others.clone();
+        better.intersect(nodes);
+        better.intersect(&self.better);
+        let best = best_of(&better, &self.candidates.by_preference);
+        best.iter().filter(|n| !self.candidates.stopped.contains(*n)).count()
+    }
+
+    fn why_left_to_others(&self, own: usize) -> WithholdCause {
+        let drain = self.candidates.nodes[own].node.drain;
+        drain.map_or(WithholdCause::OthersPreferred, |cause| WithholdCause::Draining { cause })
     }
 
     /// The other nodes of the best preference that could take the vip. OpenELB advertised paths to all of them.
@@ -301,13 +330,17 @@ impl<'a> Inputs<'a> {
         others.intersect(&self.of_rack);
         others.intersect(&self.candidates.not_drained);
 
-        let mut best =
-            self.candidates.by_preference.iter().find_map(|preferred| others.overlap(preferred)).unwrap_or(others);
+        let mut best = best_of(&others, &self.candidates.by_preference);
         // In most clusters every node has its own session. So this set is small, although there are thousands of vips.
         best.intersect(&self.without_session);
         let name = |n: usize| self.candidates.nodes.get(n).map(|candidate| candidate.name.clone());
         best.iter().filter(|n| *n != own).filter_map(name).collect()
     }
+}
+
+/// True if some of the `nodes` that can take a vip are `better`, and each router has a session with one of those.
+fn each_router_has(by_router: &[NodeSet], nodes: &NodeSet, better: &NodeSet) -> bool {
+    nodes.overlap(better).is_some_and(|better| by_router.iter().all(|others| others.overlap(&better).is_some()))
 }
 
 /// All nodes if this node has no rack.

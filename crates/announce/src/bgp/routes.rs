@@ -21,8 +21,8 @@ use crate::BgpPlan;
 /// the bandwidth print the number of endpoints. Chosen: only the proportion between nodes matters.
 const BANDWIDTH_OF_AN_ENDPOINT: u64 = 125_000;
 
-/// The route of a drained node, and a route that a node leaves to better ones, has the own AS number this many times
-/// more. Many routers ignore GRACEFUL_SHUTDOWN unless they are configured for it.
+/// The route of a drained node, a backup route, and a route that a node leaves to better ones have the own AS number this
+/// many times more. Many routers ignore GRACEFUL_SHUTDOWN unless they are configured for it.
 /// Chosen: more than the AS paths to two racks differ.
 const DRAINED_PREPEND: u8 = 3;
 
@@ -48,7 +48,7 @@ impl LowPreference {
         } else if route.withdraw_at.is_some() {
             Some(Self { local_pref: 0, prepend: DRAINED_PREPEND })
         } else {
-            route.is_drained.then_some(Self { local_pref: 1, prepend: DRAINED_PREPEND })
+            (route.is_drained || route.is_backup).then_some(Self { local_pref: 1, prepend: DRAINED_PREPEND })
         }
     }
 

@@ -3,6 +3,7 @@
 mod advertisements;
 mod aggregation;
 mod attributes;
+mod backup;
 mod boot;
 mod eligibility;
 mod fixtures;

@@ -59,8 +59,20 @@ impl<'j> Judgment<'j> {
     /// Narrows `nodes` by each rule in turn, and drops an owner that may no longer announce the vip. `with_endpoint` are
     /// the nodes that pass [`Rule::Endpoint`].
     pub(super) fn narrowed(mut self, with_endpoint: Cow<'j, NodeSet>, snapshot: &Snapshot, view: &LocalView) -> Self {
-        let rules = self.eip_rules.for_vip(self.candidates, self.vip, self.owner, with_endpoint);
-        for (rule, passing) in &rules {
+        let Self { eip_rules, candidates, vip, owner, .. } = self;
+        let mut rules = eip_rules.for_vip(candidates, vip, owner, with_endpoint);
+        self.apply(&rules, snapshot, view);
+        let hand_overs = eip_rules.hand_overs(candidates, vip, owner, &self.nodes);
+        self.apply(&hand_overs, snapshot, view);
+
+        rules.extend(hand_overs);
+        self.rules = rules;
+        self.owner = self.owner.filter(|owner| self.nodes.contains(*owner));
+        self
+    }
+
+    fn apply(&mut self, rules: &Passing<'_>, snapshot: &Snapshot, view: &LocalView) {
+        for (rule, passing) in rules {
             match rule {
                 Rule::Selector | Rule::Endpoint => self.require(passing),
                 Rule::Interface => self.nodes.intersect(passing),
@@ -79,9 +91,6 @@ impl<'j> Judgment<'j> {
                 }
             }
         }
-        self.rules = rules;
-        self.owner = self.owner.filter(|owner| self.nodes.contains(*owner));
-        self
     }
 
     /// Applies a rule that holds even if no node passes it.

@@ -87,7 +87,7 @@ impl<'a> EipRules<'a> {
         self.selected.overlap(&with_session).unwrap_or_else(|| self.selected.clone())
     }
 
-    /// The rules for one vip. `with_endpoint` are the nodes that pass [`Rule::Endpoint`].
+    /// The rules up to [`Rule::GoodLink`] for one vip. `with_endpoint` are the nodes that pass [`Rule::Endpoint`].
     pub(super) fn for_vip<'r>(
         &'r self,
         candidates: &'r Candidates<'_>,
@@ -111,7 +111,6 @@ impl<'a> EipRules<'a> {
             (Rule::Subnet, Cow::Owned(on_subnet)),
         ];
         self.add_preferences(&mut rules, Role::Layer2Owner, candidates, vip, owner);
-        self.add_hand_overs(&mut rules, candidates, vip, owner);
         rules
     }
 
@@ -166,27 +165,34 @@ impl<'a> EipRules<'a> {
         }
     }
 
-    /// Adds the rules from [`Rule::Proxy`] on, which take a vip from an owner that may still serve it.
-    fn add_hand_overs<'r>(
+    /// The rules from [`Rule::Proxy`] on, which take a vip from an owner that may still serve it. `able` are the nodes that
+    /// the earlier rules have left.
+    pub(super) fn hand_overs(
         &self,
-        rules: &mut Passing<'r>,
-        candidates: &'r Candidates<'_>,
+        candidates: &Candidates<'_>,
         vip: &Vip<'_>,
         owner: Option<usize>,
-    ) {
+        able: &NodeSet,
+    ) -> Passing<'static> {
+        let mut rules = Passing::new();
+        if !self.is_layer2 {
+            return rules;
+        }
+
         // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer
         // ready.
         if owner.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.holders.are_local() {
-            rules.push((Rule::Proxy, Cow::Borrowed(&candidates.healthy)));
+            rules.push((Rule::Proxy, Cow::Owned(candidates.healthy_successors(able))));
         }
-        if let Some(successors) = self.successors_after_cordon(candidates, vip.address, owner) {
+        if let Some(successors) = self.successors_after_cordon(candidates, vip.address, owner, able) {
             rules.push((Rule::Cordon, Cow::Owned(successors)));
         }
         if let Some(successors) = candidates.health.successors(vip, &candidates.first_owners) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
             // A cordoned node would offer the vip at once, and the old owner could take it back.
-            rules.push((Rule::Contact, Cow::Borrowed(&candidates.healthy)));
+            rules.push((Rule::Contact, Cow::Owned(candidates.healthy_successors(able))));
         }
+        rules
     }
 
     /// The nodes that are preferred because others have a broken data path. `None` if all are equal.
@@ -217,14 +223,17 @@ impl<'a> EipRules<'a> {
         candidates: &Candidates<'_>,
         vip: IpAddr,
         owner: Option<usize>,
+        able: &NodeSet,
     ) -> Option<NodeSet> {
-        let Cordon { cordoned, healthy } = candidates.cordons.get(&IpFamily::of(vip))?;
+        let Cordon { cordoned, forwarding } = candidates.cordons.get(&IpFamily::of(vip))?;
+        let mut healthy = candidates.healthy_successors(able);
+        healthy.intersect(forwarding);
         // While a cordoned owner offers the vip to other nodes, they see no owner.
-        let Some(owner) = owner else { return Some(healthy.clone()) };
+        let Some(owner) = owner else { return Some(healthy) };
         if !cordoned.contains(owner) {
             return None;
         }
-        let successors = self.lans.able_to_forward(candidates, healthy, owner, vip)?;
+        let successors = self.lans.able_to_forward(candidates, &healthy, owner, vip)?;
 
         // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place. A filter at
         // the owner counts too, because the packets of earlier owners pass through it.

@@ -106,7 +106,7 @@ fn check_owned_addresses(
     found: &mut Findings,
 ) {
     let node = snapshot.nodes.get(&report.node);
-    let Some(node) = node.filter(|node| node.cordoned || node.drain.is_some()) else { return };
+    let Some(node) = node.filter(|node| node.is_in_maintenance()) else { return };
     let is_drained = node.drain.is_some();
 
     for (handover, vips) in handovers(snapshot, report, ironlb.exclude_label()) {
@@ -261,7 +261,9 @@ fn check_duplicate_addresses(snapshot: &Snapshot, found: &mut Findings) {
 fn check_exclude_labels(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     let Some(set) = &ironlb.daemon_set else { return };
     let nodes = snapshot.nodes.values().filter(|node| snapshot.speakers.contains_key(&node.name));
-    let has_others = nodes.clone().any(|node| !node.excluded);
+    let mut others = nodes.clone().filter(|node| !node.excluded);
+    let has_others = others.clone().next().is_some();
+    let are_others_selected = others.any(|node| snapshot.eips.values().any(|eip| eip.selects(node)));
 
     for node in nodes.filter(|node| node.excluded) {
         let is_control_plane = node.labels.get("node-role.kubernetes.io/control-plane").is_some();
@@ -269,7 +271,9 @@ fn check_exclude_labels(snapshot: &Snapshot, ironlb: &Installation, found: &mut 
             ExcludeLabel::Ignore => return,
             ExcludeLabel::Strict if !has_others => Reason::NodeNotSelected,
             // kubeadm labels each control-plane node, and the default mode is made for that.
-            ExcludeLabel::LastResort if has_others && is_control_plane => continue,
+            ExcludeLabel::LastResort if is_control_plane => continue,
+            // The label has no effect if all nodes that may announce have it.
+            ExcludeLabel::LastResort if !are_others_selected => continue,
             _ => Reason::NodeExcluded,
         };
         let message = format!("it has the label {EXCLUDE_FROM_LOAD_BALANCERS}; see speaker.excludeLabel");

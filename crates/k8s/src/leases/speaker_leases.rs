@@ -287,7 +287,7 @@ impl SilentSpeakers {
 
     /// Treats the reports of silent speakers as expired. Starts or stops the lists, as the state of this node needs it.
     pub(crate) fn apply(&self, snapshot: &mut Snapshot<SpeakerSummary>) {
-        let is_leaving = snapshot.nodes.get(&self.own).is_some_and(|node| node.cordoned || node.drain.is_some());
+        let is_leaving = snapshot.nodes.get(&self.own).is_some_and(|node| node.is_in_maintenance());
         // After a power cut of the whole cluster, all reports look current.
         let is_booting = snapshot.speakers.get(&self.own).is_some_and(|report| report.bgp.booting);
         let is_wanted = (is_leaving || is_booting) && !snapshot.bgp_peers.is_empty();

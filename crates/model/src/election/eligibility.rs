@@ -222,6 +222,8 @@ impl ExcludeLabel {
 }
 
 /// How suitable a node is as an owner. The first value is best.
+///
+/// Never reverse the order of two values: in a rollout, an old and a new speaker would give way to each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Preference {
     /// Nothing speaks against it.
@@ -230,8 +232,16 @@ pub enum Preference {
     Impaired,
     /// It has the label that excludes nodes from load balancing.
     Excluded,
+    /// It has that label, and is cordoned or long NotReady.
+    ExcludedAndImpaired,
     /// Connections that arrive at the node do not reach pods on other nodes.
     Disconnected,
+}
+
+impl Preference {
+    /// All values, the best first.
+    pub const ALL: [Self; 5] =
+        [Self::Healthy, Self::Impaired, Self::Excluded, Self::ExcludedAndImpaired, Self::Disconnected];
 }
 
 /// Whether a node leaves its vips to other nodes.
@@ -247,16 +257,25 @@ impl NodeRank {
     /// The caller decides whether the node's label, its NotReady condition and its missing network count yet.
     #[must_use]
     pub fn of(node: &Node, is_excluded: bool, is_down: bool, is_disconnected: bool) -> Self {
-        let preference = if is_disconnected {
-            Preference::Disconnected
-        } else if is_excluded {
-            Preference::Excluded
-        } else if node.cordoned || is_down {
-            Preference::Impaired
-        } else {
-            Preference::Healthy
+        let preference = match (is_excluded, node.cordoned || is_down) {
+            _ if is_disconnected => Preference::Disconnected,
+            (true, true) => Preference::ExcludedAndImpaired,
+            (true, false) => Preference::Excluded,
+            (false, true) => Preference::Impaired,
+            (false, false) => Preference::Healthy,
         };
         Self { preference, drain: node.drain }
+    }
+
+    /// The rank that the node would have without the label that excludes it from load balancing.
+    #[must_use]
+    pub fn without_label(self) -> Self {
+        let preference = match self.preference {
+            Preference::Excluded => Preference::Healthy,
+            Preference::ExcludedAndImpaired => Preference::Impaired,
+            other => other,
+        };
+        Self { preference, ..self }
     }
 
     /// True if the node is not drained, and has a network.

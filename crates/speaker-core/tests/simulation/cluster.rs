@@ -26,7 +26,7 @@ use self::frames::interface_name;
 pub(crate) use self::frames::{CLUSTER, FRONT, Lan, OUTSIDER, gateway, in_ipv6, lan_of, routed_target};
 pub(crate) use self::kubernetes::pod_on;
 pub(crate) use self::router::RESTART_TIME;
-use self::router::Routes;
+use self::router::{HOLD_TIME, Routes};
 use self::rules::RulesThread;
 use crate::network::Network;
 use crate::random::Random;
@@ -184,7 +184,9 @@ pub(crate) struct Node {
     lacks_addresses: bool,
     /// True if a firewall drops its connections to the API server.
     is_blocked: bool,
-    fails_health_check: bool,
+    pub(crate) fails_health_check: bool,
+    /// See [`Fault::Kubelet`].
+    lacks_kubelet: bool,
     /// See [`Fault::ProxyTable`].
     pub(crate) lacks_proxy_table: bool,
     /// See [`Fault::IpForwarding`].
@@ -251,6 +253,8 @@ pub(crate) struct Cluster {
     pub(crate) summary_writes: usize,
     pub(crate) has_api_server: bool,
     pub(crate) has_router: bool,
+    /// How long the router keeps the routes of a silent node: the hold time, or the detection time of BFD.
+    pub(crate) detection_time: Duration,
     /// True if [`Cluster::edit`] gives each pod an address, which pod failover needs.
     pub(crate) has_pod_addresses: bool,
     pub(crate) draining: ConnectionDraining,
@@ -343,6 +347,7 @@ impl Cluster {
             summary_writes: 0,
             has_api_server: true,
             has_router: true,
+            detection_time: HOLD_TIME,
             has_pod_addresses: false,
             draining: ConnectionDraining::Auto,
             default_gateways: [CLUSTER, FRONT].map(gateway).into(),

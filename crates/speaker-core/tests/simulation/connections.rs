@@ -1,15 +1,19 @@
 //! Connection draining: packets that reach one node also reach the nodes that may have their connection.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use ironlb_model::Announcement;
+use ironlb_announce::FullSnapshot;
+use ironlb_model::{Announcement, DrainCause, Selector, TrafficPolicy};
 use ironlb_nftables_rules::ConnectionDraining;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::random_faults::add_router;
-use crate::site::{edit_eip, node_name, site, vip};
+use crate::site::{edit_eip, edit_node, edit_service, node_name, put_endpoints, site, vip};
 
 const MINUTE: u64 = 60_000;
+
+const ALL_LABELED: &[Fault] = &[Fault::Exclude(0, true), Fault::Exclude(1, true), Fault::Exclude(2, true)];
 
 pub(crate) fn started(nodes: u32, seed: u64) -> Cluster {
     let mut cluster = Cluster::new(nodes, 1, seed, Bug::None);
@@ -172,6 +176,21 @@ fn closed_connections_are_deleted_within_15_seconds_on_the_nodes_that_may_have_l
             is_on_that_node: false,
             ..bgp
         },
+        Row { name: "a cordon of one of three labeled nodes", before: ALL_LABELED, ..layer2 },
+        Row { name: "the same with BGP", before: ALL_LABELED, ..bgp },
+        Row {
+            name: "the return of one of three labeled nodes",
+            before: &[
+                Fault::Exclude(0, true),
+                Fault::Exclude(1, true),
+                Fault::Exclude(2, true),
+                Fault::Cordon(0, true),
+            ],
+            fault: |node| Fault::Cordon(node, false),
+            is_on_that_node: false,
+            ..bgp
+        },
+        Row { name: "a new label with BGP", fault: |node| Fault::Exclude(node, true), ..bgp },
         Row {
             name: "new pods of a Cluster Service",
             fault: |_| Fault::MovePods(vip(0), vec![1]),
@@ -202,9 +221,123 @@ fn closed_connections_are_deleted_within_15_seconds_on_the_nodes_that_may_have_l
 }
 
 #[test]
+fn cordon_of_a_node_that_may_not_announce_a_vip_deletes_none_of_its_closed_connections() {
+    struct Row {
+        name: &'static str,
+        /// It keeps node 3 from announcing the vip.
+        change: fn(&mut FullSnapshot),
+        deletes: bool,
+    }
+    fn other_nodes() -> Option<Selector> {
+        Some(Selector::labels([("role".to_owned(), "edge".to_owned())].into()))
+    }
+    let rows = [
+        Row { name: "it may announce", change: |_| (), deletes: true },
+        Row { name: "Eip", change: |site| edit_eip(site, |eip| eip.node_selector = other_nodes()), deletes: false },
+        Row {
+            name: "BgpPeer",
+            change: |site| {
+                let peer = Arc::make_mut(site.bgp_peers.get_mut("router").unwrap());
+                peer.peering.as_mut().unwrap().node_selector = other_nodes();
+            },
+            deletes: false,
+        },
+        Row { name: "label", change: |site| edit_node(site, 3, |node| node.excluded = true), deletes: false },
+        Row {
+            name: "no local pod",
+            change: |site| {
+                edit_service(site, "s0", |service| service.traffic_policy = TrafficPolicy::Local);
+                put_endpoints(site, "s0", &[0, 1]);
+            },
+            deletes: false,
+        },
+        Row { name: "no speaker", change: |site| _ = site.speakers.remove(&node_name(3)), deletes: false },
+    ];
+
+    for Row { name, change, deletes } in rows {
+        let mut cluster = started_with_bgp(4, 1);
+        // A speaker would write its report again.
+        cluster.fault(Fault::Kill(3));
+        cluster.edit(10, |site| {
+            (0..3).for_each(|n| edit_node(site, n, |node| node.labels = [("role", "edge")].into()));
+            change(site);
+        });
+        cluster.run(MINUTE);
+        cluster.node_mut(0).deletions.clear();
+
+        cluster.fault(Fault::Cordon(3, true));
+        cluster.run(MINUTE);
+
+        assert_eq!(!cluster.node(0).deletions.is_empty(), deletes, "{name}");
+    }
+}
+
+#[test]
+fn labeled_owner_hands_over_at_a_cordon_unless_that_would_pass_over_a_node_without_the_label() {
+    struct Row {
+        name: &'static str,
+        labeled: &'static [u32],
+        before: &'static [Fault],
+        next_owners: &'static [u32],
+    }
+    let all = Row { name: "all nodes have the label", labeled: &[0, 1, 2], before: &[], next_owners: &[1, 2] };
+    let rows = [
+        Row { name: "one is cordoned", before: &[Fault::Cordon(1, true)], next_owners: &[2], ..all },
+        Row { name: "one has no kube-proxy", before: &[Fault::Health(2, false)], next_owners: &[1], ..all },
+        Row {
+            name: "no other one is healthy",
+            before: &[Fault::Cordon(1, true), Fault::Health(2, false)],
+            next_owners: &[0],
+            ..all
+        },
+        Row { name: "a worker", labeled: &[0, 1], next_owners: &[2], ..all },
+        Row { name: "a drained worker", labeled: &[0, 1], before: &[Fault::Drain(2, true)], next_owners: &[1] },
+        Row { name: "a cordoned worker", labeled: &[0, 1], before: &[Fault::Cordon(2, true)], next_owners: &[0] },
+        Row { name: "the owner is the only worker", labeled: &[1, 2], next_owners: &[0], ..all },
+        all,
+    ];
+
+    for Row { name, labeled, before, next_owners } in rows {
+        for seed in 0..5 {
+            let mut site = site(3, 1);
+            labeled.iter().for_each(|n| edit_node(&mut site, *n, |node| node.excluded = true));
+            (1..3).for_each(|n| edit_node(&mut site, n, |node| node.drain = Some(DrainCause::Annotation)));
+            let mut cluster = Cluster::of(site, seed, Bug::None);
+            cluster.run(10_000);
+            (1..3).for_each(|n| cluster.fault(Fault::Drain(n, false)));
+            before.iter().for_each(|fault| cluster.fault(fault.clone()));
+            cluster.run(10_000);
+            assert_eq!(owner(&cluster), 0, "{name}, seed {seed}");
+            cluster.offered.clear();
+
+            cluster.fault(Fault::Cordon(0, true));
+            cluster.run(10_000);
+
+            assert!(next_owners.contains(&owner(&cluster)), "{name}, seed {seed}: n{}", owner(&cluster));
+            assert!(path(&cluster).contains(&0), "{name}, seed {seed}");
+            assert_eq!(cluster.offered.is_empty(), next_owners == [0], "{name}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn labeled_owner_without_kubelet_and_kube_proxy_hands_over_to_another_labeled_node() {
+    let mut cluster = started(3, 1);
+    ALL_LABELED.iter().for_each(|fault| cluster.fault(fault.clone()));
+    cluster.run(MINUTE);
+    let stopped = owner(&cluster);
+
+    cluster.fault(Fault::Kubelet(stopped, false));
+    cluster.fault(Fault::Health(stopped, false));
+    cluster.run(2 * MINUTE);
+
+    assert_ne!(owner(&cluster), stopped);
+}
+
+#[test]
 fn moving_pods_of_a_local_service_cause_one_deletion_in_five_seconds_and_only_on_their_nodes() {
     let mut cluster = started_with_bgp(4, 1);
-    cluster.fault(Fault::Allocate(vip(0), ironlb_model::TrafficPolicy::Local, vec![0, 1]));
+    cluster.fault(Fault::Allocate(vip(0), TrafficPolicy::Local, vec![0, 1]));
     cluster.run(MINUTE);
     cluster.nodes.iter_mut().for_each(|node| node.deletions.clear());
 
@@ -436,17 +569,21 @@ fn an_owner_that_sees_the_request_after_the_probes_of_its_neighbors_still_finds_
 
 #[test]
 fn after_the_filter_is_removed_all_nodes_forward_before_a_bgp_node_returns() {
-    let mut cluster = started_with_bgp(3, 1);
-    filter_sources(&mut cluster, true);
-    cluster.fault(Fault::Cordon(0, true));
-    cluster.run(MINUTE);
-    filter_sources(&mut cluster, false);
-    cluster.fault(Fault::Cordon(0, false));
-    for _ in 0..100 {
-        cluster.run(50);
-        assert!(cluster.node(0).routes.paths.is_empty() || cluster.path(vip(0), 0) == [0, 1, 2, 0]);
+    for labels in [&[], ALL_LABELED] {
+        let mut cluster = started_with_bgp(3, 1);
+        labels.iter().for_each(|fault| cluster.fault(fault.clone()));
+        cluster.run(MINUTE);
+        filter_sources(&mut cluster, true);
+        cluster.fault(Fault::Cordon(0, true));
+        cluster.run(MINUTE);
+        filter_sources(&mut cluster, false);
+        cluster.fault(Fault::Cordon(0, false));
+        for _ in 0..100 {
+            cluster.run(50);
+            assert!(cluster.node(0).routes.paths.is_empty() || cluster.path(vip(0), 0) == [0, 1, 2, 0], "{labels:?}");
+        }
+        assert!(!cluster.node(0).routes.paths.is_empty(), "{labels:?}");
     }
-    assert!(!cluster.node(0).routes.paths.is_empty());
 }
 
 #[test]

@@ -7,6 +7,7 @@
 
 mod arp_limit;
 mod bad_links;
+mod bgp_failures;
 mod boot;
 mod cluster;
 mod conflicts;

@@ -132,6 +132,16 @@ fn families(seed: u64, layout: Layout) -> &'static [IpFamily] {
     Random(SplitMix64::new(seed.rotate_left(16))).fork().one_of(&[&[V4][..], &[V4], &[V6], &[V4, V6]])
 }
 
+/// How many of the first nodes have the exclude label, like a control plane. In a fifth of the clusters, one node has it.
+/// In another fifth, all nodes have it except for up to two workers. This has its own random numbers too.
+fn labeled_nodes(seed: u64, nodes: u32) -> u32 {
+    match seed % 5 {
+        3 => nodes - Random(SplitMix64::new(seed.rotate_left(48))).fork().one_of(&[0, 0, 1, 1, 2]),
+        4 => 1,
+        _ => 0,
+    }
+}
+
 /// The same Eip with these families.
 fn with_families(eip: &Eip, families: &[IpFamily]) -> Eip {
     let in_family = |address, family: &IpFamily| if *family == IpFamily::V6 { in_ipv6(address) } else { address };
@@ -144,7 +154,7 @@ fn with_families(eip: &Eip, families: &[IpFamily]) -> Eip {
 
 /// Two to ten nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
 /// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too. In half of the Eips, a
-/// later Service shares a vip. In a fifth of the clusters, node 0 has the exclude label, like a control plane node.
+/// later Service shares a vip.
 fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut random = Random(SplitMix64::new(seed));
     let layout = Layout::of(seed);
@@ -176,7 +186,7 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
         _ => random.one_of(&[&[1][..], &[0, 1]]),
     };
     site.eips = chosen.iter().map(|n| (eips[*n].name.clone(), Arc::new(eips[*n].clone()))).collect();
-    site::edit_node(&mut site, 0, |node| node.excluded = seed % 5 == 4);
+    (0..labeled_nodes(seed, nodes)).for_each(|n| site::edit_node(&mut site, n, |node| node.excluded = true));
     site.speakers.clear();
     add_router(&mut site);
     let mut cluster = Cluster::of(site, seed, bug);

@@ -108,6 +108,8 @@ fn the_exclude_label_counts_by_the_mode_of_the_speakers() {
     for (patch, mode, want) in [
         (json!({"Node n1": worker}), "lastResort", "Warning NodeExcluded"),
         (json!({"Node n1": master}), "lastResort", ""),
+        (json!({"Node n1": master, "Node n2": master}), "lastResort", ""),
+        (json!({"Node n1": master, "Node n2": worker}), "lastResort", ""),
         (json!({"Node n1": master}), "strict", "Warning NodeExcluded"),
         (json!({"Node n1": master, "Node n2": worker}), "strict", "Error NodeNotSelected"),
         (json!({"Node n1": worker, "Node n2": worker}), "ignore", ""),

@@ -71,6 +71,8 @@ pub(crate) enum Fault {
     ControlPlane(bool),
     /// The router answers in BGP, or not.
     Router(bool),
+    /// The kubelet of a node runs, or not. Its pods keep running.
+    Kubelet(u32, bool),
     /// The kube-proxy of a node passes its health check, or not.
     Health(u32, bool),
     /// A node has kube-proxy's nftables table, or not. Unlike in a real cluster, a change of a pod does not restore it.
@@ -272,6 +274,7 @@ impl Cluster {
             Fault::ApiServer(node, has_it) => self.node_mut(node).is_blocked = !has_it,
             Fault::ControlPlane(runs) => self.has_api_server = runs,
             Fault::Router(answers) => self.has_router = answers,
+            Fault::Kubelet(node, runs) => self.node_mut(node).lacks_kubelet = !runs,
             Fault::ProxyTable(node, has_it) => self.node_mut(node).lacks_proxy_table = !has_it,
             Fault::IpForwarding(node, is_on) => self.node_mut(node).lacks_ip_forwarding = !is_on,
             Fault::Health(node, passes) => {

@@ -195,7 +195,8 @@ impl Cluster {
     fn notice_silence(&mut self, node: u32) {
         let (is_reached, name) = (self.reaches_api_server(node), site::node_name(node));
         let renews = |process: &super::Process| process.node == node && process.works() && process.decision.is_some();
-        let are_heard = [is_reached, is_reached && self.processes.iter().any(renews)];
+        let is_kubelet_heard = is_reached && !self.node(node).lacks_kubelet;
+        let are_heard = [is_kubelet_heard, is_reached && self.processes.iter().any(renews)];
         let has_api_server = self.has_api_server;
         let state = self.node_mut(node);
         for (silent, is_heard) in state.silent.iter_mut().zip(are_heard) {
@@ -204,7 +205,7 @@ impl Cluster {
         let [kubelet, speaker] = state.silent;
         state.report.iter_mut().for_each(|report| report.ready &= speaker < EXPIRES_AFTER);
         let was_ready = self.site.nodes[&name].ready;
-        let is_ready = is_reached || was_ready && kubelet < NOT_READY_AFTER;
+        let is_ready = is_kubelet_heard || was_ready && kubelet < NOT_READY_AFTER;
         let expires = speaker >= EXPIRES_AFTER && self.site.speakers.get(&name).is_some_and(|report| report.ready);
         if is_ready != was_ready || expires {
             self.log.push(format!("{} n{node}: Ready is {is_ready}, the report expires: {expires}", self.millis()));

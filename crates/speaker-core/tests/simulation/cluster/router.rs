@@ -14,7 +14,8 @@ use super::{CLUSTER, Cluster, FRONT, Lan, Message, Pid};
 use crate::network::GATEWAY;
 use crate::site;
 
-const HOLD_TIME: Duration = Duration::from_secs(9);
+/// The hold time of the quick start.
+pub(super) const HOLD_TIME: Duration = Duration::from_secs(9);
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
 
 /// The name of the BgpPeer.
@@ -49,7 +50,7 @@ impl Cluster {
                 decision.step.announcements.bgp.routes(PEER, None, &decision.snapshot.nodes, &site::node_name(node));
             let paths =
                 routes.into_iter().map(|(key, attributes)| (key.prefix.addr(), attributes.as_path.len())).collect();
-            self.node_mut(node).routes = Routes { paths, session: Some(pid), expire_at: now + HOLD_TIME };
+            self.node_mut(node).routes = Routes { paths, session: Some(pid), expire_at: now + self.detection_time };
             let up = Established {
                 local_address: address(node, lan),
                 families: [IpFamily::V4].into(),
