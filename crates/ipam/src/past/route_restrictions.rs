@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ironlb_model::well_known::condition::ROUTE_RESTRICTIONS;
-use ironlb_model::{AddressRange, Condition, ConditionStatus, Eip, EipName, Marks, Pool, Reason, Service, Snapshot};
+use ironlb_model::{
+    AddressRange, Condition, ConditionStatus, Eip, EipName, Marks, Pool, Reason, Restrictions, Service, Snapshot,
+};
 
 use crate::verdict::Verdict;
 
@@ -82,8 +84,13 @@ impl RouteRestrictions {
         let is_beside_external = verdict.vips.len() > 1 && service.past.trusted.was_external;
         let mut entries = Vec::new();
         for (position, (address, eip, marks)) in vips.chain(unserved).take(MAX_ENTRIES).enumerate() {
+            let with_protocol;
             let restrictions = match eip.and_then(|eip| self.by_eip.get(eip)) {
                 _ if position >= MAX_RESTRICTED => "",
+                Some(of_eip) if of_eip.in_bgp && is_beside_external => {
+                    with_protocol = format!("{} {}", of_eip.text, Restrictions::IN_BGP);
+                    with_protocol.trim_start()
+                }
                 Some(of_eip) if of_eip.in_bgp || self.could_get_route(address) => &of_eip.text,
                 Some(of_eip) if of_eip.in_layer2 && is_beside_external => &of_eip.text,
                 Some(_) => "",

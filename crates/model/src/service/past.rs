@@ -213,7 +213,7 @@ impl Trusted {
     /// True if other software announced this address, whose Eip is gone. [`Self::was_external`] may be about another one.
     #[must_use]
     pub fn was_announced_externally(&self, address: IpAddr) -> bool {
-        self.was_external && self.restrictions(address).is_none_or(|restrictions| restrictions.layer2.is_none())
+        self.was_external && self.restrictions(address).is_none_or(|one| one.layer2.is_none() && !one.in_bgp)
     }
 
     /// The restrictions of this address as they are stored, with the fields that only a later version knows.

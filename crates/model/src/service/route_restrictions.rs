@@ -175,11 +175,16 @@ pub struct Restrictions {
     route: Advertisement,
     /// [`Eip::interface`] and [`Eip::interfaces`], if the Eip used only Layer 2.
     pub layer2: Option<(InterfaceChoice, Vec<InterfaceName>)>,
+    /// True if the entry has [`Restrictions::IN_BGP`].
+    pub(super) in_bgp: bool,
 }
 
 impl Restrictions {
+    /// The field of a BGP address beside an external one. Without it, both may have no restrictions, and look alike.
+    pub const IN_BGP: &str = "bgp=true";
+
     fn read(text: &str) -> Self {
-        let mut read = Self::default();
+        let mut read = Self { in_bgp: text.split(' ').any(|field| field == Self::IN_BGP), ..Self::default() };
         for (name, list) in text.split(' ').filter_map(|field| field.split_once('=')) {
             let items = list[..list.floor_char_boundary(MAX_LIST)].split_terminator(',');
             match name {

@@ -270,22 +270,28 @@ fn problem_of_another_address_comes_before_the_hidden_one() {
 }
 
 #[test]
-fn layer2_address_beside_an_external_one_outlives_its_eip() {
+fn address_beside_an_external_one_outlives_its_eip() {
     let external = eip("external", "fd00::1").with(|eip| {
         (eip.announcement, eip.bgp_enabled) = (ironlb_model::Announcement::Bgp, Some(false));
     });
-    for deleted in [&["a"][..], &["a", "external"]] {
+    let routed = eip("a", RANGE).with(|eip| eip.announcement = ironlb_model::Announcement::Bgp);
+    let deletions = [&["a"][..], &["a", "external"]];
+    for (own, deleted) in [eip("a", RANGE), routed].iter().flat_map(|own| deletions.map(|deleted| (own, deleted))) {
         let dual = service("n/s").dual(FamilyPolicy::RequireDualStack).eip("a,external");
-        let mut site = snapshot(&[eip("a", RANGE), external.clone()], &[dual]);
+        let mut site = snapshot(&[own.clone(), external.clone()], &[dual]);
         add_node(&mut site, "n1", "10.0.0.200", &[("eth0", &["10.0.0.200/24", "fd00::200/64"])]);
-        let owner = Arc::make_mut(site.speakers.values_mut().next().unwrap());
-        (owner.owned, owner.owned_count) = ([(ip(FIRST), "eth0".into())].into(), 1);
+        let report = Arc::make_mut(site.speakers.values_mut().next().unwrap());
+        if own.in_bgp() {
+            (report.bgp.advertised, report.bgp.advertised_count) = ([ip(FIRST)].into(), 1);
+        } else {
+            (report.owned, report.owned_count) = ([(ip(FIRST), "eth0".into())].into(), 1);
+        }
         run_controller(&mut site);
         assert_eq!(announced(&site, "n/s").reason, "External");
 
         site.eips.retain(|name, _| !deleted.contains(&name.as_str()));
         run_controller(&mut site);
 
-        assert_eq!(addresses_of_speaker(&site), ips(&[FIRST]), "{deleted:?}");
+        assert_eq!(addresses_of_speaker(&site), ips(&[FIRST]), "{:?}, {deleted:?}", own.announcement);
     }
 }
