@@ -257,6 +257,11 @@ spec:
                             The router's address or interface, from the BgpPeer or from the node's default
                             route.
                           type: string
+                        passwordError:
+                          description: |-
+                            Why the Secret in `spec.passwordSecretRef` of the BgpPeer is unusable. A speaker that has read the password
+                            before keeps using it until the speaker restarts.
+                          type: string
                         peer:
                           description: The name of the BgpPeer.
                           type: string

@@ -392,8 +392,9 @@ spec:
                         type: string
                       holdTime:
                         description: |-
-                          The session goes down after this many seconds without a message from the router. The lower value of both sides
-                          applies. Must be at least 3, or 0 for no timeout. Default: `"90"`.
+                          The session goes down after this many seconds without a message from the other side. The lower value of both
+                          sides applies. Must be at least 3, or 0 for no timeout. Without this field, ironlb offers 90 seconds if
+                          `keepaliveInterval` is set, or if the router rejects the default. Default: `"30"`.
                         type: string
                       keepaliveInterval:
                         description: "The time between KEEPALIVE messages, in seconds. Default and maximum: a third of the negotiated hold time."
@@ -1076,8 +1077,9 @@ spec:
                         type: string
                       holdTime:
                         description: |-
-                          The session goes down after this many seconds without a message from the router. The lower value of both sides
-                          applies. Must be at least 3, or 0 for no timeout. Default: `"90"`.
+                          The session goes down after this many seconds without a message from the other side. The lower value of both
+                          sides applies. Must be at least 3, or 0 for no timeout. Without this field, ironlb offers 90 seconds if
+                          `keepaliveInterval` is set, or if the router rejects the default. Default: `"30"`.
                         type: string
                       keepaliveInterval:
                         description: "The time between KEEPALIVE messages, in seconds. Default and maximum: a third of the negotiated hold time."

@@ -216,6 +216,22 @@ tests:
           - labels: ALERTS{alertstate="firing", alertname="IronlbBgpSessionFlapping", severity="warning", speaker="n1", peer="r"}
             value: 1
 
+  - name: an unusable password fires one alert for all nodes at once
+    interval: 30s
+    input_series:
+      - {series: 'ironlb_controller_leading', values: 1x30}
+      - {series: 'ironlb_speaker_bgp_password_unusable{speaker="n1", peer="r"}', values: _x10 1x10}
+      - {series: 'ironlb_speaker_bgp_password_unusable{speaker="n2", peer="r"}', values: _x10 1x10}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="IronlbBgpPasswordUnusable", severity="warning", peer="r"}
+            value: 1
+
   - name: BFD is down
     interval: 30s
     input_series:

@@ -204,6 +204,16 @@ groups:
             The session of node {{ $labels.speaker }} with BgpPeer {{ $labels.peer }} went down about {{ $value | printf "%.0f" }} times
             in 10 minutes. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbbgpsessionflapping
+      # It has no delay, because the next restart of a speaker ends a session.
+      - alert: IronlbBgpPasswordUnusable
+        expr: max by (cluster, namespace, peer) (ironlb_speaker_bgp_password_unusable)
+        labels: {severity: warning}
+        annotations:
+          summary: The Secret with a BGP password is unusable.
+          description: >-
+            The speakers cannot read the password of BgpPeer {{ $labels.peer }}, so a speaker that restarts loses its session.
+            Run ironlb doctor.
+          runbook_url: docs/troubleshooting.md#ironlbbgppasswordunusable
       - alert: IronlbBfdDown
         expr: max by (cluster, namespace, speaker, peer) (ironlb_speaker_bfd_up) == 0
         for: 2m

@@ -90,6 +90,7 @@ fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpRep
         sessions: BTreeMap::new(),
         down: BTreeMap::new(),
         refused: BTreeMap::new(),
+        remembered_passwords: BTreeMap::new(),
         advertised_count: u64::try_from(advertised.len()).unwrap_or(u64::MAX),
         advertised: advertised.iter().take(MAX_OWNED).copied().collect(),
         looping: if view.looping.is_empty() {

@@ -179,8 +179,9 @@ pub struct Timers {
 pub struct TimersConfig {
     /// The time between connection attempts, in seconds. Default: `"5"`.
     pub connect_retry: Option<String>,
-    /// The session goes down after this many seconds without a message from the router. The lower value of both sides
-    /// applies. Must be at least 3, or 0 for no timeout. Default: `"90"`.
+    /// The session goes down after this many seconds without a message from the other side. The lower value of both
+    /// sides applies. Must be at least 3, or 0 for no timeout. Without this field, ironlb offers 90 seconds if
+    /// `keepaliveInterval` is set, or if the router rejects the default. Default: `"30"`.
     pub hold_time: Option<String>,
     /// The time between KEEPALIVE messages, in seconds. Default and maximum: a third of the negotiated hold time.
     pub keepalive_interval: Option<String>,

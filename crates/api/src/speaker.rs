@@ -412,6 +412,9 @@ pub struct SpeakerSession {
     pub state: Option<String>,
     /// A machine-readable reason why no session is possible, although the BgpPeer selects this node.
     pub reason: Option<String>,
+    /// Why the Secret in `spec.passwordSecretRef` of the BgpPeer is unusable. A speaker that has read the password
+    /// before keeps using it until the speaker restarts.
+    pub password_error: Option<String>,
     /// When the session entered this state.
     pub since: Option<Time>,
     /// When the session was established. Absent while it is down.

@@ -71,8 +71,11 @@ pub struct Timing {
     //= https://www.rfc-editor.org/rfc/rfc4271#section-10
     //# An implementation of BGP MUST allow the HoldTimer to be configurable on a
     //# per-peer basis
-    /// The hold time in our OPEN.
+    /// The longest time of our HoldTimer. It is also the hold time in our OPEN, unless there is a `shorter_offer`.
     pub hold: HoldTime,
+    /// A hold time below `hold` for our OPEN, so that the peer notices our failure sooner. If the peer rejects it, later
+    /// OPENs have `hold`. See `specs/exceptions/own-hold-timer.md`.
+    pub shorter_offer: Option<HoldTime>,
     /// The time between two KEEPALIVEs. The default and the maximum are a third of the negotiated hold time.
     pub keepalive: Option<Duration>,
     /// The time between two attempts to connect.
@@ -86,10 +89,18 @@ pub struct Timing {
     pub idle_hold_max: Duration,
 }
 
+impl Timing {
+    /// The hold time in our OPEN.
+    pub(crate) fn offer(&self) -> HoldTime {
+        self.shorter_offer.unwrap_or(self.hold)
+    }
+}
+
 impl Default for Timing {
     fn default() -> Self {
         Self {
             hold: HoldTime::DEFAULT,
+            shorter_offer: None,
             keepalive: None,
             // RFC 4271 §10 suggests 120 s, for routers with thousands of peers. A node usually has two peers, and a
             // router that came back needs its routes soon. Chosen, because one SYN in five seconds costs almost
@@ -291,7 +302,7 @@ impl Config {
 
         Open {
             my_as: two_octets(self.local_as),
-            hold_time: self.timing.hold.seconds(),
+            hold_time: self.timing.offer().seconds(),
             identifier: self.router_id.get(),
             capabilities,
         }

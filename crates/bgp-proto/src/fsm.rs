@@ -380,9 +380,11 @@ impl Fsm {
         }
     }
 
+    /// The timer runs for the negotiated time, unless our OPEN had a [`shorter_offer`](crate::Timing::shorter_offer).
     fn restart_hold(&mut self, context: &Context<'_>) {
-        if let Some(time) = self.negotiated.as_ref().and_then(|negotiated| negotiated.hold_time) {
-            self.timers.arm(Timer::Hold, context.now + time);
+        if let Some(negotiated) = self.negotiated.as_ref().filter(|negotiated| negotiated.hold_time.is_some()) {
+            let seconds = context.config.timing.hold.seconds().min(negotiated.peer_hold_time);
+            self.timers.arm(Timer::Hold, context.now + Duration::from_secs(seconds.into()));
         }
     }
 

@@ -140,6 +140,8 @@ pub enum Notice {
     ConnectionRefused(ConnectionId),
     /// The connection is up. The OPEN waits until BFD is up.
     WaitingForBfd,
+    /// The peer has rejected the [`shorter_offer`](crate::Timing::shorter_offer), so later OPENs have this hold time.
+    OfferingLongerHoldTime(crate::HoldTime),
     /// A message of the peer had no meaning here and was ignored.
     Ignored(MessageKind),
 }

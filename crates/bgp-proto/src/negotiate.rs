@@ -45,6 +45,8 @@ pub struct Negotiated {
     pub four_octet_as: bool,
     /// `None`: no HoldTimer and no KEEPALIVE.
     pub hold_time: Option<Duration>,
+    /// The hold time in the peer's OPEN, in seconds.
+    pub peer_hold_time: u16,
     /// The time between two KEEPALIVEs, before jitter.
     pub keepalive: Option<Duration>,
     /// The address families that both sides support.
@@ -153,6 +155,7 @@ pub fn negotiate(config: &Config, theirs: &Open) -> Result<Negotiated, Refusal> 
         peer_id,
         four_octet_as: abilities.four_octet_as.is_some(),
         hold_time,
+        peer_hold_time: theirs.hold_time,
         keepalive,
         families,
         //= https://www.rfc-editor.org/rfc/rfc8950#section-4
@@ -216,7 +219,7 @@ fn hold_and_keepalive_times(config: &Config, theirs: &Open) -> Result<(Option<Du
     //# Upon receipt of an OPEN message, a BGP speaker MUST calculate the
     //# value of the Hold Timer by using the smaller of its configured Hold
     //# Time and the Hold Time received in the OPEN message.
-    let hold = Duration::from_secs(config.timing.hold.seconds().min(theirs.hold_time).into());
+    let hold = Duration::from_secs(config.timing.offer().seconds().min(theirs.hold_time).into());
     if hold.is_zero() {
         //= https://www.rfc-editor.org/rfc/rfc4271#section-4.4
         //# If the negotiated Hold Time interval is zero, then periodic KEEPALIVE
@@ -230,9 +233,6 @@ fn hold_and_keepalive_times(config: &Config, theirs: &Open) -> Result<(Option<Du
     let third = hold / 3;
     let keepalive = config.timing.keepalive.map_or(third, |interval| interval.min(third)).max(SHORTEST_KEEPALIVE);
 
-    //= https://www.rfc-editor.org/rfc/rfc4271#section-6.2
-    //# An implementation that accepts a Hold Time MUST use the negotiated value for
-    //# the Hold Time.
     Ok((Some(hold), Some(keepalive)))
 }
 

@@ -36,6 +36,8 @@ pub struct Peer {
     /// True after a restart of this process, or an edit that ended the session like one, until the next session is up.
     /// Our OPEN then has the R bit.
     restarted: bool,
+    /// True if the peer has rejected the [`shorter_offer`](crate::Timing::shorter_offer). `config` has none then.
+    is_offer_rejected: bool,
     bfd: BfdState,
     /// `first` always exists. `second` exists only while there are two connections.
     first: Fsm,
@@ -81,6 +83,7 @@ impl Peer {
             is_started: false,
             has_desired: false,
             restarted,
+            is_offer_rejected: false,
             bfd: BfdState::default(),
             first: Fsm::default(),
             second: None,
@@ -201,7 +204,12 @@ impl Peer {
         }
     }
 
-    fn configure(&mut self, config: Config) {
+    fn configure(&mut self, mut config: Config) {
+        // Another edit must not repeat a rejected offer, because that would end the session. A configured hold time ends
+        // this state.
+        if self.is_offer_rejected {
+            self.is_offer_rejected = config.timing.shorter_offer.take().is_some();
+        }
         if self.config.needs_reset(&config) {
             self.reconnect(config);
             return;
@@ -348,8 +356,24 @@ impl Peer {
             if after == State::Idle {
                 self.count_failure(&ended.reason);
             }
+            let rejection = ended.reason.is_rejected_hold_time().then(|| ended.reason.clone());
             self.report_end(ended, connection, has_other_connection);
+            if let Some(reason) = rejection {
+                self.give_up_shorter_offer(reason);
+            }
         }
+    }
+
+    /// The next OPEN has the longer hold time.
+    fn give_up_shorter_offer(&mut self, reason: DownReason) {
+        if self.state() == State::Established || self.config.timing.shorter_offer.is_none() {
+            return;
+        }
+        self.config.timing.shorter_offer = None;
+        self.is_offer_rejected = true;
+        self.push_notice(Notice::OfferingLongerHoldTime(self.config.timing.hold));
+        // The OPEN on a second connection had the rejected time too, so its timers would be wrong.
+        self.end_all(&Event::End(reason, None));
     }
 
     /// Runs the state machine, and counts the messages that it sends.

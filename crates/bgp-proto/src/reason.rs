@@ -1,6 +1,6 @@
 //! Why a session or a connection ended.
 
-use crate::codec::iana::{cease, error};
+use crate::codec::iana::{cease, error, open};
 use crate::codec::{HeaderError, MessageKind, Notification, OpenError, RefreshError, UpdateError};
 use crate::{Refusal, State};
 
@@ -89,6 +89,13 @@ impl DownReason {
             }
             _ => true,
         }
+    }
+
+    /// True if the peer has sent the NOTIFICATION Unacceptable Hold Time.
+    pub(crate) fn is_rejected_hold_time(&self) -> bool {
+        let Self::NotificationReceived(received) = self else { return false };
+        let inner = received.inner();
+        (inner.code, inner.subcode) == (error::OPEN, open::UNACCEPTABLE_HOLD_TIME)
     }
 
     /// True if the router has another session with this node, for example with a load balancer that ironlb replaces.

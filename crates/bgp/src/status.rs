@@ -58,6 +58,8 @@ pub struct SessionStatus {
     pub last_end_at: Option<Timestamp>,
     /// True after an edit has ended the session as a graceful restart does, until the next session is up.
     pub is_reconnecting: bool,
+    /// See [`Peer::is_offer_rejected`](ironlb_bgp_proto::Peer::is_offer_rejected).
+    pub is_offer_rejected: bool,
     /// Why the session has no connection.
     pub trouble: Option<String>,
     pub trouble_kind: SessionError,
@@ -101,6 +103,7 @@ impl SessionStatus {
             last_end: None,
             last_end_at: None,
             is_reconnecting: false,
+            is_offer_rejected: false,
             trouble: None,
             trouble_kind: SessionError::Other,
             counters: Counters::default(),

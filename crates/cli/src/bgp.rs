@@ -105,7 +105,8 @@ impl<'a> Session<'a> {
     }
 
     fn problem(self, now: Timestamp) -> Option<String> {
-        self.why_down().or_else(|| self.why_bfd_is_down()).or_else(|| self.recent_end(now))
+        let problem = self.why_down().or_else(|| self.why_bfd_is_down()).or_else(|| self.recent_end(now));
+        problem.or_else(|| self.current()?.password_error.clone())
     }
 
     /// The number of prefixes that the router got.

@@ -83,7 +83,7 @@ fn node_session(report: &SpeakerReport, peer: &str, peering: &Peering) -> NodeSe
         is_external: reported.local_asn.is_some_and(|own| !peering.asn.is_internal(own)),
         peer_asn: peering.asn.number().or(reported.peer_asn),
         connect_retry_seconds: Some(peering.timers.connect_retry.as_secs()),
-        hold_seconds: Some(peering.timers.hold_time.as_secs()),
+        hold_seconds: Some(peering.timers.offered_hold_time().as_secs()),
         ..reported
     }
 }
@@ -101,7 +101,21 @@ pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
         Some(peering) => check_fields(&issues).and_then(|()| check_used_by_nodes(snapshot, &peer.name, peering)),
         None => Err((Reason::named(&accepted.reason), accepted.message.clone())),
     };
-    [accepted, ready(state)].into_iter().chain(established).chain(issues).collect()
+    let password = password_condition(snapshot, &peer.name);
+    [accepted, ready(state)].into_iter().chain(established).chain(password).chain(issues).collect()
+}
+
+/// The warning that speakers use a password that their successors could not read. The BgpPeer stays `Ready`, because its
+/// sessions work.
+pub(crate) fn password_condition(snapshot: &Snapshot, peer: &str) -> Option<Condition> {
+    let current = snapshot.speakers.values().filter(|report| report.ready && snapshot.nodes.contains_key(&report.node));
+    let causes = current.filter_map(|report| Some((&report.node, report.bgp.remembered_passwords.get(peer)?)));
+    let (_, why) = causes.clone().next()?;
+
+    let nodes = Vec::from_iter(causes.map(|(node, _)| node));
+    let message = format!("{why}; the last valid password is still in use on {}", named(nodes.iter()));
+    let name = Reason::PasswordSecretUnusable.name();
+    Some(condition(name, ConditionStatus::True, name, message))
 }
 
 /// Fails unless a node tries to have this session. The state of the session is ignored, because tools such as Flux

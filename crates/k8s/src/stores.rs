@@ -386,6 +386,12 @@ impl Stores {
         references.password(secret, key)
     }
 
+    /// Why this key of a Secret is unusable now. [`Stores::password`] may still return the last password.
+    #[must_use]
+    pub fn why_password_is_unusable(&self, secret: &str, key: &str) -> Option<String> {
+        self.references.as_ref()?.why_unusable(secret, key)
+    }
+
     /// The counters of each watch, by the plural of its kind.
     #[must_use]
     pub fn counters(&self) -> Vec<(&'static str, &WatchCounters)> {

@@ -133,7 +133,7 @@ fn report_unknown_installation(
     }
     if !peers.is_empty() && installation.mode != Some(Mode::Native) && installation.version.is_none() {
         let text = "MetalLB's BGP defaults depend on its mode and version, which can only be read from a speaker \
-            DaemonSet with a versioned image tag: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref";
+            DaemonSet with a versioned image tag: check ebgpMultihop, sourceAddress, localAs and localPref";
         notes.add(Level::Loss, None, text.to_owned());
     }
 }

@@ -10,10 +10,6 @@ use crate::field::{Field, OLD_CONFIG};
 use crate::installation::{Installation, Mode};
 use crate::selectors;
 
-/// FRR's hold time in seconds. MetalLB leaves the default to FRR since 0.14.9. Before, and in native mode, it is 90 as
-/// in ironlb.
-const FRR_HOLD_TIME: i64 = 180;
-
 /// FRR's time for a graceful restart, in seconds.
 const FRR_RESTART_TIME: i64 = 120;
 
@@ -151,7 +147,7 @@ pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
         "conf": conf(peer, around),
         "sourceAddress": unless_frr_k8s(spec.get("sourceAddress"), mode).and_then(|field| field.text()),
         "transport": {"remotePort": port},
-        "timers": {"config": timers(spec, around.installation)},
+        "timers": {"config": timers(spec)},
         "nodeSelector": selectors::for_nodes(&selectors::read(&nodes), around.nodes, &nodes),
         "passwordSecretRef": {"name": peer.password().map(|(name, _)| name)},
         "bfd": bfd_of(peer, around),
@@ -263,16 +259,10 @@ fn has_both_families(peer: &Peer<'_>, around: &Surroundings<'_>) -> bool {
     around.installation.version.is_some_and(|version| version < (15, 0))
 }
 
-fn timers(spec: &Field<'_>, installation: &Installation) -> Value {
+fn timers(spec: &Field<'_>) -> Value {
     let keepalive = read_seconds(&spec.get("keepaliveTime"));
     let connect = read_seconds(&spec.get("connectTime"));
-    let mut hold = read_seconds(&spec.get("holdTime")).or(keepalive.map(|seconds| seconds.saturating_mul(3)));
-
-    let is_left_to_frr = installation.mode.is_some_and(|mode| mode != Mode::Native)
-        && installation.version.is_none_or(|version| version >= (14, 9));
-    if hold.is_none() && is_left_to_frr {
-        hold = Some(FRR_HOLD_TIME);
-    }
+    let hold = read_seconds(&spec.get("holdTime")).or(keepalive.map(|seconds| seconds.saturating_mul(3)));
 
     json!({
         "holdTime": hold.map(|seconds| seconds.to_string()),

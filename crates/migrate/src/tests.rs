@@ -479,15 +479,14 @@ fn each_pool_that_only_metallb_would_choose_is_named() {
 #[test]
 fn peers_keep_the_defaults_of_their_mode() {
     const BOTH: &str = "afiSafis: [{config: {family: {afi: AFI_IP, safi: SAFI_UNICAST}}}, {config: {family: {afi: AFI_IP6, safi: SAFI_UNICAST}}}]";
-    const HOLD: &str = "timers: {config: {holdTime: '180'}}";
     type Texts = &'static [&'static str];
     // MetalLB's mode and version, the fields of its BGPPeer, the expected fields of the BgpPeer, the expected losses.
     let table: &[(&str, &str, &str, Texts, Texts)] = &[
         ("native", "0.15.2", "peerPort: 179, holdTime: 0s", &["ebgpMultihop: {enabled: true}"], &[]),
-        ("frr", "0.15.2", "", &[HOLD], &[]),
+        ("frr", "0.15.2", "", &[], &[]),
         ("frr", "0.14.8", "", &[BOTH], &[]),
-        ("frr", "0.14.9", "disableMP: true", &[HOLD], &[]),
-        ("frr", "0.15.2", "dualStackAddressFamily: true", &[HOLD, BOTH], &[]),
+        ("frr", "0.14.9", "disableMP: true", &[], &[]),
+        ("frr", "0.15.2", "dualStackAddressFamily: true", &[BOTH], &[]),
         ("frr", "0.15.2", "keepaliveTime: 10s", &["timers: {config: {holdTime: '30', keepaliveInterval: '10'}}"], &[]),
         (
             "frr",
@@ -496,40 +495,27 @@ fn peers_keep_the_defaults_of_their_mode() {
             &["timers: {config: {holdTime: '90', connectRetry: '2'}}"],
             &[],
         ),
-        (
-            "frr",
-            "0.15.2",
-            "enableGracefulRestart: true",
-            &[HOLD, "gracefulRestart: {enabled: true, restartTime: 120}"],
-            &[],
-        ),
+        ("frr", "0.15.2", "enableGracefulRestart: true", &["gracefulRestart: {enabled: true, restartTime: 120}"], &[]),
         (
             "frr",
             "0.15.2",
             "peerPort: 1179, sourceAddress: 10.0.0.2",
-            &[HOLD, "transport: {remotePort: 1179}, sourceAddress: 10.0.0.2"],
+            &["transport: {remotePort: 1179}, sourceAddress: 10.0.0.2"],
             &[],
         ),
-        ("frr-k8s", "0.16.0", "sourceAddress: 10.0.0.2, localASN: 9", &[HOLD], &[]),
-        (
-            "frr",
-            "0.15.2",
-            "nodeSelectors: [{matchLabels: {a: x}}]",
-            &[HOLD, "nodeSelector: {matchLabels: {a: x}}"],
-            &[],
-        ),
+        ("frr-k8s", "0.16.0", "sourceAddress: 10.0.0.2, localASN: 9", &[], &[]),
+        ("frr", "0.15.2", "nodeSelectors: [{matchLabels: {a: x}}]", &["nodeSelector: {matchLabels: {a: x}}"], &[]),
         (
             "frr",
             "0.15.2",
             "bfdProfile: f, ebgpMultiHop: true",
             &[
-                HOLD,
                 "ebgpMultihop: {enabled: true}, bfd: {enabled: true, multihop: true, receiveIntervalMilliseconds: 50, minimumTtl: 250}",
             ],
             &[],
         ),
-        ("frr", "0.15.2", "bfdProfile: gone", &[HOLD, "bfd: {enabled: true}"], &["no such BFDProfile"]),
-        ("frr", "0.15.2", "routerID: 1.1.1.1", &[HOLD], &["spec.routerID"]),
+        ("frr", "0.15.2", "bfdProfile: gone", &["bfd: {enabled: true}"], &["no such BFDProfile"]),
+        ("frr", "0.15.2", "routerID: 1.1.1.1", &[], &["spec.routerID"]),
     ];
 
     for (mode, version, given, fields, losses) in table {

@@ -108,7 +108,7 @@ mod tests {
             NoLongerSelected NoMatchingEip NoSourceAddress NodeAddressWithIpvs NodeDrained NodeExcluded NodeNotOnSubnet NodeNotReady \
             NodeNotSelected NodePortsDiffer \
             NotAnnounced NotServed NotYetAnnounced OOMKilled OnNode OpenElbRunning OptInAnnotation \
-            OtherLoadBalancer OtherLoadBalancerFound OtherNodePreferred PingsUnanswered PlaintextPassword \
+            OtherLoadBalancer OtherLoadBalancerFound OtherNodePreferred PasswordSecretUnusable PingsUnanswered PlaintextPassword \
             PodFailoverActive PodFailoverUnavailable PodNotReady PodSecurityViolation PodsOnFailedNodes PortConflict \
             PortWithoutEndpoints QuotaExceeded Ready RebalanceSuggested \
             RebootNotSafe RejectedByPolicy Released RequestFailed RequestIgnored RequestedAddressNotInEip \

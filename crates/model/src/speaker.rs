@@ -217,6 +217,9 @@ pub struct BgpReport {
     pub down: BTreeMap<String, Option<String>>,
     /// The BgpPeers in `down` that select the node but cannot have a session, by name, and the name of the [`Reason`].
     pub refused: BTreeMap<String, String>,
+    /// The BgpPeers whose session uses a password that its Secret no longer provides, by name, and the cause. Only set in
+    /// reports that were read from a Speaker object.
+    pub remembered_passwords: BTreeMap<String, String>,
     /// The vips that the node advertises in an established session. The list has a limit.
     pub advertised: BTreeSet<IpAddr>,
     /// Number of vips that the node advertises in an established session.

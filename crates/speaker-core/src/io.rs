@@ -12,7 +12,7 @@ use ironlb_model::{
 };
 use ironlb_nftables_rules::{Incarnations, LostNodes, RuleDecision};
 
-use crate::HandOver;
+use crate::{HandOver, MissingInput, StartFacts};
 
 /// Facts that the kernel, the watches, the BGP sessions and kube-proxy know.
 ///
@@ -26,6 +26,8 @@ pub struct LocalFacts {
     pub default_next_hops: BTreeSet<DefaultGateway>,
     pub established: BTreeMap<String, Established>,
     pub reconnecting: BTreeSet<String>,
+    /// True if a router has rejected the default hold time, and the session with a longer one is not up yet.
+    pub retries_hold_time: bool,
     pub looping: BTreeSet<Prefix>,
     pub proxy_answers: BTreeMap<ProxyProbe, ProxyAnswer>,
     pub faults: NodeFaults,
@@ -96,9 +98,8 @@ pub enum Input<'a> {
         /// True if that speaker has stopped in this moment. Otherwise the claims are from the state directory.
         is_handed_over: bool,
     },
-    /// True if the Speaker object of this node is valid, and shows routes that are advertised, or that only wait for
-    /// their router to return. Until this speaker has the lock, pass it before each [`Input::Snapshot`].
-    ReportShowsRoutes(bool),
+    /// Until this speaker announces, pass these facts before each [`Input::Snapshot`] and [`Input::KeptSnapshot`].
+    StartFacts(StartFacts),
     /// Another speaker of this node asks for the lock.
     LockAsked,
     /// The answer to [`Output::CloseBgp`].
@@ -166,8 +167,8 @@ pub enum Event {
     Carrier(InterfaceName, Carrier),
     /// The speaker begins to use the kept snapshot (true), or ends that (false).
     KeptSnapshot(bool),
-    /// The speaker leaves the node to an older one, because this ConfigMap has no valid BGP policy.
-    WaitsForPolicy(String),
+    /// The speaker leaves the node to an older one, until it has this input.
+    WaitsFor(MissingInput),
 }
 
 /// One decision, with all that must be written because of it.

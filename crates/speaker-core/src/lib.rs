@@ -23,6 +23,7 @@ mod conflicts;
 mod hand_over;
 mod io;
 mod known_objects;
+mod missing_input;
 mod own_interfaces;
 mod planned_moves;
 mod schedule;
@@ -31,6 +32,7 @@ mod write_throttle;
 
 pub use hand_over::HandOver;
 pub use io::{Decision, Event, Input, LocalFacts, MissingHellos, Output, Report, Staleness};
+pub use missing_input::{MissingInput, StartFacts};
 pub use schedule::pause_after;
 pub use speaker::Speaker;
 pub use write_throttle::WriteThrottle;

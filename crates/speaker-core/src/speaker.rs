@@ -26,7 +26,7 @@ use crate::known_objects::KnownObjects;
 use crate::own_interfaces::OwnInterfaces;
 use crate::planned_moves::PlannedMoves;
 use crate::schedule::Schedule;
-use crate::{Input, LocalFacts, MissingHellos, Output};
+use crate::{Input, LocalFacts, MissingHellos, MissingInput, Output, StartFacts};
 
 /// The wait after [`Input::AnswerFailed`]. Chosen: short, because vips are unreachable meanwhile.
 const RETRY: Duration = Duration::from_secs(1);
@@ -43,8 +43,9 @@ pub struct Speaker {
 
     lifecycle: Lifecycle,
     is_ready: bool,
-    /// See [`Input::ReportShowsRoutes`].
-    report_shows_routes: bool,
+    start_facts: StartFacts,
+    /// The last [`Event::WaitsFor`](crate::Event::WaitsFor).
+    awaited: Option<MissingInput>,
     /// The end of the wait for the first rules.
     rules_deadline: Option<Timestamp>,
     /// `None` before the first decision.
@@ -97,7 +98,8 @@ impl Speaker {
             now,
             lifecycle: Lifecycle::Starting,
             is_ready: false,
-            report_shows_routes: false,
+            start_facts: StartFacts::default(),
+            awaited: None,
             rules_deadline: None,
             sessions: None,
             objects: KnownObjects::Waiting { started: now, kept: None },
@@ -150,7 +152,11 @@ impl Speaker {
             Input::Host { interface, frame } => self.hear_host(interface, frame),
             Input::Claimed { interface, vip, source } => self.hear_claim(interface, vip, source),
             Input::Adopt { claims, is_handed_over } => self.adopt(claims, is_handed_over),
-            Input::ReportShowsRoutes(shows_routes) => self.report_shows_routes = shows_routes,
+            Input::StartFacts(facts) => {
+                // They belong to the snapshot that follows, so the lifecycle must not act on them yet.
+                self.start_facts = facts;
+                return;
+            }
             Input::LockAsked => self.begin_hand_over(),
             Input::BgpClosed => self.on_sessions_closed(),
             Input::Terminate => self.terminate(),

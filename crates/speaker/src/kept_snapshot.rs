@@ -14,7 +14,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use ironlb_announce::FullSnapshot;
-use ironlb_model::{Password, Settings, Timestamp, fnv, seeded_fnv};
+use ironlb_model::{Settings, Timestamp, fnv, seeded_fnv};
 use postcard::SerializerError;
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
@@ -73,10 +73,10 @@ impl KeptSnapshot {
     ) -> Self {
         let mut passwords = BTreeMap::new();
         for peering in snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()) {
-            if let Some(Password::Secret { name, key }) = &peering.password
+            if let Some((name, key)) = peering.password_secret()
                 && let Some(password) = password(name, key)
             {
-                passwords.insert((name.clone(), key.clone()), password.to_string());
+                passwords.insert((name.to_owned(), key.to_owned()), password.to_string());
             }
         }
 

@@ -8,13 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_host::{Timer, clock};
-use ironlb_k8s::Stores;
 use ironlb_k8s::poll::hello_key;
-use ironlb_k8s::watch::kind::OwnStatus;
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_membership::{ClaimCause, Notice};
-use ironlb_model::{Carrier, HelloKey, InterfaceName, NodeName, Reason, Timestamp};
-use ironlb_speaker_core::{Event, HandOver, Input, Output, Speaker};
+use ironlb_model::{Carrier, HelloKey, InterfaceName, NodeName, Timestamp};
+use ironlb_speaker_core::{Event, HandOver, Input, MissingInput, Output, Speaker};
 use ironlb_telemetry::{Gate, Pings};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -32,8 +30,6 @@ const LONGEST_READ: Duration = Duration::from_millis(20);
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) machine: Speaker,
-    pub(crate) node: NodeName,
-    pub(crate) stores: Arc<Stores>,
     pub(crate) hello_keys: watch::Receiver<hello_key::Reading>,
     pub(crate) layer2: Arc<Layer2>,
     pub(crate) observations: mpsc::Receiver<Observation>,
@@ -76,8 +72,6 @@ struct Loop {
     context: Context,
     lans: Lans,
     lock: Lock,
-    /// The last value of [`Input::ReportShowsRoutes`].
-    has_seen_routes: bool,
     /// For the log.
     answered: BTreeSet<IpAddr>,
     /// For the metrics: the vips that this node took over and has not announced yet, and since when they had no owner.
@@ -88,14 +82,7 @@ struct Loop {
 pub(crate) async fn run(context: Context, mut timer: Timer, shutdown: CancellationToken) {
     let mut interfaces = context.layer2.interfaces();
     let lans = Lans::new(interfaces.clone());
-    let mut this = Loop {
-        context,
-        lans,
-        lock: Lock::None,
-        has_seen_routes: false,
-        answered: BTreeSet::new(),
-        taken_over: BTreeMap::new(),
-    };
+    let mut this = Loop { context, lans, lock: Lock::None, answered: BTreeSet::new(), taken_over: BTreeMap::new() };
     this.handle_input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
     this.handle_input(Input::Keys(&HelloKey::parse_all(&this.read_state_file(KEYS))));
 
@@ -116,7 +103,7 @@ pub(crate) async fn run(context: Context, mut timer: Timer, shutdown: Cancellati
                 is_terminated = true;
                 this.handle_input(Input::Terminate);
             }
-            Some(input) = context.from_worker.recv() => this.handle_input_of_worker(input),
+            Some(input) = context.from_worker.recv() => this.handle_input(input),
             Ok(()) = interfaces.changed() => {
                 this.handle_input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
             }
@@ -136,16 +123,6 @@ pub(crate) async fn run(context: Context, mut timer: Timer, shutdown: Cancellati
 impl Loop {
     fn handle_input(&mut self, input: Input<'_>) {
         self.context.machine.handle_input(clock::now(), input);
-    }
-
-    fn handle_input_of_worker(&mut self, input: Input<'_>) {
-        // A snapshot has only the summaries, which do not show routes.
-        if matches!((&input, &self.lock), (Input::Snapshot(_), Lock::Taking(_))) {
-            let status = self.context.stores.speakers.own_status(&self.context.node);
-            self.has_seen_routes = status.is_some_and(|status| shows_routes(&status, self.has_seen_routes));
-            self.handle_input(Input::ReportShowsRoutes(self.has_seen_routes));
-        }
-        self.handle_input(input);
     }
 
     fn handle_due_timeout(&mut self) {
@@ -324,7 +301,16 @@ impl Loop {
                     info!("the API server is responding again; no longer using the saved snapshot");
                 }
             }
-            Event::WaitsForPolicy(config_map) => warn!(
+            Event::WaitsFor(MissingInput::Unread) => {
+                info!("not replacing the older speaker on this node until the BGP passwords and policy are read")
+            }
+            Event::WaitsFor(MissingInput::Password { peer, cause }) => warn!(
+                peer,
+                error = cause,
+                "this speaker has no password for a BgpPeer, so it would lose that session; not replacing the older \
+                 speaker on this node until you correct the Secret; if that speaker stops first, the session stays down"
+            ),
+            Event::WaitsFor(MissingInput::Policy(config_map)) => warn!(
                 config_map,
                 "the BGP policy is invalid or missing, so this speaker would withdraw all routes; not replacing the \
                  older speaker on this node until you correct the policy (see kubectl describe bgpconf default); if \
@@ -332,16 +318,6 @@ impl Loop {
             ),
         }
     }
-}
-
-/// See [`Input::ReportShowsRoutes`]. Routes that the report `had` before still count while only their session is down.
-/// Otherwise one restart of the router would let the rollout replace all speakers.
-fn shows_routes(status: &OwnStatus, had: bool) -> bool {
-    let OwnStatus::Speaker(status) = status else { return false };
-    let advertises = status.bgp.as_ref().is_some_and(|bgp| bgp.advertised_count > Some(0));
-    let awaits_router =
-        status.withheld.iter().flatten().any(|vip| vip.reason.as_deref() == Some(Reason::BgpSessionDown.name()));
-    status.ready == Some(true) && (advertises || (had && awaits_router))
 }
 
 fn log_notice(interface: &InterfaceName, notice: &Notice) {
@@ -382,45 +358,5 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
                 "this speaker failed to send hellos on time; the node's CPU is overloaded, or its link was down"
             );
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use ironlb_api::{SpeakerBgp, SpeakerStatus};
-
-    use super::*;
-
-    #[test]
-    fn only_a_valid_report_with_advertised_addresses_shows_routes() {
-        struct Row {
-            name: &'static str,
-            ready: bool,
-            advertised_count: Option<i64>,
-            shows_routes: bool,
-        }
-        let rows = [
-            Row { name: "a route", ready: true, advertised_count: Some(1), shows_routes: true },
-            Row { name: "no route", ready: true, advertised_count: Some(0), shows_routes: false },
-            Row { name: "no count", ready: true, advertised_count: None, shows_routes: false },
-            Row { name: "expired", ready: false, advertised_count: Some(1), shows_routes: false },
-        ];
-
-        for Row { name, ready, advertised_count, shows_routes: expected } in rows {
-            let bgp = Some(SpeakerBgp { advertised_count, ..SpeakerBgp::default() });
-            let status = SpeakerStatus { ready: Some(ready), bgp, ..SpeakerStatus::default() };
-
-            assert_eq!(shows_routes(&OwnStatus::Speaker(status.into()), true), expected, "{name}");
-        }
-    }
-
-    #[test]
-    fn routes_count_while_the_router_restarts_only_if_the_report_had_them() {
-        let withheld = serde_json::json!([{"vip": "192.0.2.1", "reason": "BgpSessionDown", "message": ""}]);
-        let status = serde_json::json!({"ready": true, "bgp": {"advertisedCount": 0}, "withheld": withheld});
-        let status = OwnStatus::Speaker(serde_json::from_value::<SpeakerStatus>(status).unwrap().into());
-
-        assert!(shows_routes(&status, true));
-        assert!(!shows_routes(&status, false));
     }
 }

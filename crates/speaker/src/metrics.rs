@@ -83,6 +83,8 @@ struct OfWorker {
     conditions: Vec<(String, String)>,
     /// The BgpPeers with which this node should have a session.
     peers: BTreeSet<String>,
+    /// The BgpPeers whose Secret is unusable.
+    unusable_passwords: Vec<String>,
 }
 
 static WORKER: &[Metric<OfWorker>] = &[
@@ -91,6 +93,12 @@ static WORKER: &[Metric<OfWorker>] = &[
         &["condition", "reason"],
         "1 for each condition of the Speaker that reports a problem.",
         |own, series| own.conditions.iter().for_each(|(kind, reason)| series.add(&[kind, reason], 1)),
+    ),
+    Metric::gauge(
+        "ironlb_speaker_bgp_password_unusable",
+        &["peer"],
+        "1 for each BgpPeer whose Secret is missing or forbidden, or has no valid password under the key.",
+        |own, series| own.unusable_passwords.iter().for_each(|peer| series.add(&[peer], 1)),
     ),
     Metric::gauge(
         "ironlb_speaker_kube_proxy_up",
@@ -339,6 +347,7 @@ impl SpeakerMetrics {
             withheld,
             conditions: conditions.map(|condition| (condition.type_, condition.reason)).collect(),
             peers: facts.bgp.wanted_peers(),
+            unusable_passwords: facts.bgp.password_errors.keys().cloned().collect(),
         };
     }
 }

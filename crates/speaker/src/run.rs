@@ -151,8 +151,6 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let boot = (!restarted).then(|| Boot::new(boot_delay));
     let context = machine_loop::Context {
         machine: Speaker::new(config, exclude_label.into(), announce_refresh, boot, clock::now()),
-        node,
-        stores,
         hello_keys,
         layer2,
         observations,

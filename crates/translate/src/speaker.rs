@@ -293,6 +293,7 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
         identity: identity(given.asn, given.router_id.as_deref()),
         sessions: sessions.iter().map(|session| (session.peer.clone(), node_session(session))).collect(),
         refused,
+        remembered_passwords: sessions.iter().filter_map(remembered_password).collect(),
         routers: sessions.iter().filter_map(|session| Some((session.peer.clone(), router(session)?))).collect(),
         kept: BTreeMap::new(),
         booting: given.booting.unwrap_or(false),
@@ -302,6 +303,12 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
         advertised,
         looping: given.looping_aggregates.iter().flatten().filter_map(|text| text.parse().ok()).collect(),
     }
+}
+
+/// A session with a `reason` has no password to remember.
+fn remembered_password(session: &api::SpeakerSession) -> Option<(String, String)> {
+    let why = session.password_error.as_ref().filter(|_| session.reason.is_none())?;
+    Some((session.peer.clone(), why.clone()))
 }
 
 fn router(session: &api::SpeakerSession) -> Option<RouterIdentity> {

@@ -68,6 +68,12 @@ impl Peer {
         self.last_down.as_ref()
     }
 
+    /// True if the peer has rejected the [`shorter_offer`](crate::Timing::shorter_offer).
+    #[must_use]
+    pub fn is_offer_rejected(&self) -> bool {
+        self.is_offer_rejected
+    }
+
     /// The current configuration.
     #[must_use]
     pub fn config(&self) -> &Config {

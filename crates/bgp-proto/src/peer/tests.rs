@@ -4,6 +4,7 @@ mod advertising;
 mod collision;
 mod connecting;
 mod ending;
+mod hold_time;
 mod liveness;
 mod opening;
 mod properties;

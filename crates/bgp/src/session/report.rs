@@ -189,6 +189,13 @@ impl Report {
             Notice::CollisionResolved { .. } => debug!(peer, "connection collision; closed one of the two connections"),
             Notice::ConnectionRefused(_) => debug!(peer, "closed an incoming connection, because the session is idle"),
             Notice::WaitingForBfd => info!(peer, "connected; waiting for BFD before the OPEN"),
+            Notice::OfferingLongerHoldTime(hold) => {
+                info!(
+                    peer,
+                    hold_seconds = hold.seconds(),
+                    "the peer rejected the default hold time; offering a longer one"
+                )
+            }
             Notice::Ignored(kind) => debug!(peer, kind = kind.category(), "ignored a message that has no effect here"),
         }
     }
@@ -296,6 +303,7 @@ impl Report {
     fn update_numbers(&mut self, peer: &Peer) {
         let rib_out = peer.rib_out();
         self.status.counters = peer.counters();
+        self.status.is_offer_rejected = peer.is_offer_rejected();
         self.status.pending = rib_out.pending() as u64;
         self.status.withheld = rib_out.withheld().iter().map(|(reason, count)| (*reason, *count as u64)).collect();
 

@@ -6,7 +6,7 @@ use ironlb_model::well_known::condition::ESTABLISHED;
 use ironlb_model::{ObjectRef, Part, Peering, Reason, SessionError, Severity, Snapshot, SpeakerReport};
 
 use self::down_session::{DownSession, RAISE_PREFIX_LIMIT, is_behind_router};
-use crate::bgp::{NO_CONF, check_identity, is_bgp_configured, peer_conditions};
+use crate::bgp::{NO_CONF, check_identity, is_bgp_configured, password_condition, peer_conditions};
 use crate::finding::{Findings, Installation, ObjectFinding, SessionDetails, Subject};
 
 /// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile
@@ -50,6 +50,9 @@ fn check_peers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings)
     for peer in snapshot.bgp_peers.values() {
         let Some(peering) = &peer.peering else { continue };
         let object = ObjectRef::BgpPeer(peer.name.clone());
+        if let Some(condition) = password_condition(snapshot, &peer.name) {
+            found.add_condition(&object, &condition);
+        }
         if peering.admin_down {
             found.add(Reason::BgpPeerDisabled, object, "");
         } else if peer.conditions.is_empty() {
@@ -177,6 +180,6 @@ fn check_established_session(
 fn hold_seconds(report: &SpeakerReport, session: &SessionDetails, peering: Option<&Peering>) -> Option<u64> {
     match report.bgp.sessions.get(&session.peer).and_then(|reported| reported.negotiated_hold_seconds) {
         Some(negotiated) => u64::try_from(negotiated).ok(),
-        None => peering.map(|peering| peering.timers.hold_time.as_secs()),
+        None => peering.map(|peering| peering.timers.offered_hold_time().as_secs()),
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ironlb_host::backoff::spread;
-use ironlb_model::{BgpConf, BgpPeer, Issue, IssueReason, ObjectRef, Password, Policy};
+use ironlb_model::{BgpConf, BgpPeer, Issue, IssueReason, ObjectRef, Peering, Policy};
 use ironlb_translate::{POLICY_KEY, policy};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -168,6 +168,14 @@ impl References {
         }
     }
 
+    /// Why the Secret has no usable password under this key now, even if the last one is still in use.
+    pub(crate) fn why_unusable(&self, name: &str, key: &str) -> Option<String> {
+        match &self.lock().passwords.get(&(name.to_owned(), key.to_owned()))?.trouble {
+            Some(NoPassword::Unusable(why)) => Some(why.clone()),
+            Some(NoPassword::Unread(_)) | None => None,
+        }
+    }
+
     fn lock(&self) -> std::sync::MutexGuard<'_, Read> {
         locked(&self.read)
     }
@@ -255,6 +263,8 @@ impl References {
 
             let before = read.passwords.entry((name.to_owned(), key.to_owned())).or_default();
             let after = match reading {
+                // A request without an answer must not end the warning.
+                Err(NoPassword::Unread(_)) if matches!(before.trouble, Some(NoPassword::Unusable(_))) => continue,
                 Ok(password) => PasswordReading { known: Some(password), trouble: None },
                 Err(error) => PasswordReading { known: before.known.clone(), trouble: Some(error) },
             };
@@ -311,10 +321,8 @@ where
 fn named_passwords(peers: &BTreeMap<String, Arc<BgpPeer>>) -> BTreeMap<PasswordName, i64> {
     let mut passwords = BTreeMap::new();
     for peer in peers.values() {
-        if let Some(peering) = &peer.peering
-            && let Some(Password::Secret { name, key }) = &peering.password
-        {
-            *passwords.entry((name.clone(), key.clone())).or_default() += peer.generation;
+        if let Some((name, key)) = peer.peering.as_ref().and_then(Peering::password_secret) {
+            *passwords.entry((name.to_owned(), key.to_owned())).or_default() += peer.generation;
         }
     }
     passwords
@@ -409,6 +417,7 @@ mod tests {
         references.update_passwords("s", ["password"].into_iter(), &Ok(Ok(secret(b"one"))));
         references.update_passwords("s", ["password"].into_iter(), &Ok(Err("there is no Secret s".to_owned())));
         assert_eq!(references.password("s", "password").as_deref(), Ok("one"));
+        assert_eq!(references.why_unusable("s", "password").as_deref(), Some("there is no Secret s"));
         references.forget_unwanted(&Wanted::default());
         assert!(references.password("s", "password").is_err());
     }
@@ -421,6 +430,23 @@ mod tests {
             references.update_passwords("s", ["password"].into_iter(), &Err(error));
             assert_eq!(references.password("s", "password"), Err(expected));
         }
+    }
+
+    #[test]
+    fn request_without_an_answer_neither_begins_nor_ends_the_warning() {
+        let references = references();
+        let why_after = |found| {
+            references.update_passwords("s", ["password"].into_iter(), &found);
+            references.why_unusable("s", "password")
+        };
+        let timeout = || Err(WatchError::Timeout(REQUEST_TIMEOUT));
+
+        assert_eq!(why_after(timeout()), None);
+        assert_eq!(why_after(Ok(Ok(secret(b"one")))), None);
+        assert_eq!(why_after(timeout()), None);
+        assert_eq!(why_after(Ok(Ok(Secret::default()))).as_deref(), Some("Secret s has no key password"));
+        assert_eq!(why_after(timeout()).as_deref(), Some("Secret s has no key password"));
+        assert_eq!(why_after(Ok(Ok(secret(b"one")))), None);
     }
 
     #[test]

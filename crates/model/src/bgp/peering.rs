@@ -156,6 +156,15 @@ pub struct Peering {
 }
 
 impl Peering {
+    /// The name of the Secret with the password, and its key.
+    #[must_use]
+    pub fn password_secret(&self) -> Option<(&str, &str)> {
+        match &self.password {
+            Some(Password::Secret { name, key }) => Some((name, key)),
+            Some(Password::Plain(_)) | None => None,
+        }
+    }
+
     /// A peering with only neighbor and AS number. All other fields have the defaults of a BgpPeer.
     #[must_use]
     pub fn new(neighbor: Neighbor, asn: impl Into<PeerAs>) -> Self {
@@ -299,20 +308,35 @@ pub enum Distance {
 pub struct SessionTimers {
     /// Time between two attempts to connect.
     pub connect_retry: Duration,
-    /// The proposed hold time: 0, or 3 s to 65,535 s (RFC 4271 section 4.2).
-    pub hold_time: Duration,
+    /// The configured hold time: 0, or 3 s to 65,535 s (RFC 4271 section 4.2). With `None`, ironlb offers
+    /// [`SessionTimers::DEFAULT_OFFER`], but accepts a silence of [`SessionTimers::RFC_HOLD_TIME`] from the peer.
+    pub hold_time: Option<Duration>,
     /// Time between two KEEPALIVEs. `None` means a third of the negotiated hold time.
     pub keepalive: Option<Duration>,
 }
 
+impl SessionTimers {
+    /// Chosen: a router drops a dead node after this time. It is above the minimum of 20 s that Juniper advises, and the
+    /// session survives a pause of 15 s.
+    pub const DEFAULT_OFFER: Duration = Duration::from_secs(30);
+
+    /// The suggestion of RFC 4271 section 10, and the default of OpenELB.
+    pub const RFC_HOLD_TIME: Duration = Duration::from_secs(90);
+
+    /// The hold time in the first OPEN.
+    #[must_use]
+    pub fn offered_hold_time(&self) -> Duration {
+        self.hold_time.unwrap_or(Self::DEFAULT_OFFER)
+    }
+}
+
 impl Default for SessionTimers {
-    /// The defaults of OpenELB and GoBGP, except `connect_retry`.
     fn default() -> Self {
         Self {
             // GoBGP waits 120 s. Chosen shorter, because a node has two routers, not thousands, and a returning router
             // needs its routes soon.
             connect_retry: Duration::from_secs(5),
-            hold_time: Duration::from_secs(90),
+            hold_time: None,
             keepalive: None,
         }
     }

@@ -340,6 +340,12 @@ reasons! {
             "Configure the routers to hash only by addresses, not by ports. Or give the Service an address in Layer 2. \
              Both can break open connections once.",
             "bgp.md#session-affinity";
+        PasswordSecretUnusable: Warning, "The speakers can no longer read the password of a BgpPeer, and use the last one \
+             that they read. A speaker that restarts loses its session, so a rollout waits.",
+            "Restore the Secret and the key that `spec.passwordSecretRef` names, with the password that the router has. \
+             The chart value `speaker.passwordSecrets` must list the Secret. Until then, do not delete speaker pods or \
+             reboot nodes.",
+            "bgp.md#passwords";
         PlaintextPassword: Warning, "Anyone who can read the BgpPeer can read its password.",
             "First store the same password in a Secret that the chart value `speaker.passwordSecrets` lists. Then \
              replace `spec.conf.authPassword` with `spec.passwordSecretRef` in one edit.",

@@ -7,6 +7,7 @@ use ironlb_announce::{BgpPlan, Memory, SHUTDOWN_WAIT};
 use ironlb_model::{Node, Timestamp};
 
 use super::Speaker;
+use crate::known_objects::KnownObjects;
 use crate::planned_moves::PlannedMoves;
 use crate::schedule::Schedule;
 use crate::{Event, HandOver, LocalFacts, Output};
@@ -26,6 +27,10 @@ const RELOCK_DELAY: Duration = Duration::from_millis(500);
 /// that needs longer was down before.
 const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 
+/// The same after a router has rejected the default hold time. This speaker has then caused the loss of the session, and
+/// so would the speaker of the next node. Chosen: BIRD refuses a neighbor for up to 300 s after an error.
+const LONGER_HOLD_TIME_WITHIN: Duration = Duration::from_mins(5);
+
 /// A new speaker waits at most this long for its nftables rules, before it takes traffic from other nodes. Chosen: the
 /// kernel needs milliseconds, unless kube-proxy loads its own rules.
 const RULES_WITHIN: Duration = Duration::from_secs(3);
@@ -44,16 +49,13 @@ const RINGS_CHANGE_WITHIN: Duration = Duration::from_secs(2);
 
 /// ```text
 /// Starting -> Asking -> Announcing -> Leaving -> Ended
-///    v          ^        ^      v
-/// WaitingForPolicy  Standby <- HandingOver
+///                        ^      v
+///                   Standby <- HandingOver
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifecycle {
-    /// There is no snapshot yet. The speaker takes the lock only if it is free.
+    /// There is no snapshot yet, or a [`MissingInput`](crate::MissingInput). The speaker takes the lock only if it is free.
     Starting,
-    /// It has no valid BGP policy, and would withdraw the routes of the speaker that has the lock. It still takes the
-    /// lock if it is free.
-    WaitingForPolicy,
     /// It has asked another speaker for the lock. At the deadline it announces without the lock.
     Asking(Option<Timestamp>),
     Announcing {
@@ -196,9 +198,7 @@ impl Speaker {
 
     pub(super) fn terminate(&mut self) {
         match &mut self.lifecycle {
-            Lifecycle::Starting | Lifecycle::WaitingForPolicy | Lifecycle::Asking(_) | Lifecycle::Standby(_) => {
-                self.exit()
-            }
+            Lifecycle::Starting | Lifecycle::Asking(_) | Lifecycle::Standby(_) => self.exit(),
             Lifecycle::HandingOver { is_terminated, .. } => *is_terminated = true,
             Lifecycle::Announcing { .. } => self.begin_leaving(),
             Lifecycle::Leaving(_) | Lifecycle::Ended => {}
@@ -253,12 +253,13 @@ impl Speaker {
     /// When [`Speaker::advance_lifecycle`] has something to do.
     pub(super) fn life_deadline(&self) -> Option<Timestamp> {
         match self.lifecycle {
-            Lifecycle::Starting | Lifecycle::WaitingForPolicy | Lifecycle::Ended => None,
+            Lifecycle::Starting | Lifecycle::Ended => None,
             // Each LAN ends by itself.
             Lifecycle::Leaving(Leaving { bgp: Closing::Done, rings, .. }) => rings.deadline(),
             Lifecycle::Asking(deadline) | Lifecycle::Standby(deadline) => deadline,
             Lifecycle::Announcing { since } => {
-                (!self.is_ready && self.sessions.is_some()).then(|| since + SESSIONS_WITHIN)
+                let limit = if self.facts.retries_hold_time { LONGER_HOLD_TIME_WITHIN } else { SESSIONS_WITHIN };
+                (!self.is_ready && self.sessions.is_some()).then(|| since + limit)
             }
             Lifecycle::HandingOver { until, .. } => Some(until),
             Lifecycle::Leaving(Leaving { bgp: Closing::At(at) | Closing::Until(at), .. }) => Some(at),
@@ -271,7 +272,7 @@ impl Speaker {
         let is_complete = !self.facts.rules_pending && self.sessions.is_some_and(|sessions| sessions.are_all_up);
 
         match self.lifecycle {
-            Lifecycle::Starting | Lifecycle::WaitingForPolicy => self.ask_for_lock_when_able(),
+            Lifecycle::Starting => self.ask_for_lock_when_able(),
             Lifecycle::Asking(_) if is_due => {
                 self.lifecycle = Lifecycle::Asking(None);
                 self.outputs.push_back(Output::SkipLock);
@@ -289,16 +290,15 @@ impl Speaker {
 
     fn ask_for_lock_when_able(&mut self) {
         let Some(snapshot) = self.objects.snapshot() else { return };
-        match BgpPlan::missing_policy(snapshot).filter(|_| self.report_shows_routes) {
-            Some(config_map) if self.lifecycle == Lifecycle::Starting => {
-                self.lifecycle = Lifecycle::WaitingForPolicy;
-                self.outputs.push_back(Output::Event(Event::WaitsForPolicy(config_map)));
-            }
-            Some(_) => {}
-            None => {
-                self.lifecycle = Lifecycle::Asking(Some(self.now + TAKE_WITHIN));
-                self.outputs.push_back(Output::TakeLock { asks: true });
-            }
+        let is_kept = matches!(self.objects, KnownObjects::Kept { .. });
+        let Some(missing) = self.start_facts.missing_input(snapshot, is_kept, &self.config.node) else {
+            self.lifecycle = Lifecycle::Asking(Some(self.now + TAKE_WITHIN));
+            self.outputs.push_back(Output::TakeLock { asks: true });
+            return;
+        };
+        if self.awaited.as_ref() != Some(&missing) {
+            self.awaited = Some(missing.clone());
+            self.outputs.push_back(Output::Event(Event::WaitsFor(missing)));
         }
     }
 

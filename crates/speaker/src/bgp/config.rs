@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::num::NonZeroU8;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ironlb_announce::{BgpIdentity, BgpPlan, Established, SessionSpec};
 use ironlb_bfd_proto as bfd;
@@ -114,13 +115,17 @@ fn restart_config(spec: &SessionSpec) -> Option<RestartConfig> {
 }
 
 fn timing(timers: &SessionTimers) -> Timing {
-    let seconds = u16::try_from(timers.hold_time.as_secs()).unwrap_or(u16::MAX);
     Timing {
-        hold: HoldTime::new(seconds).unwrap_or(HoldTime::DEFAULT),
+        hold: hold_time(timers.hold_time.unwrap_or(SessionTimers::RFC_HOLD_TIME)),
+        shorter_offer: timers.hold_time.is_none().then(|| hold_time(SessionTimers::DEFAULT_OFFER)),
         keepalive: timers.keepalive,
         connect_retry: timers.connect_retry,
         ..Timing::default()
     }
+}
+
+fn hold_time(time: Duration) -> HoldTime {
+    HoldTime::new(u16::try_from(time.as_secs()).unwrap_or(u16::MAX)).unwrap_or(HoldTime::DEFAULT)
 }
 
 fn families(spec: &SessionSpec) -> BTreeMap<IpFamily, FamilyConfig> {

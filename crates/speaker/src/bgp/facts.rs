@@ -32,6 +32,8 @@ pub(crate) struct BgpFacts {
     unmet: BTreeMap<String, Unmet>,
     /// The name of the reason for each BgpPeer that selects this node but gets no session.
     refused: BTreeMap<String, &'static str>,
+    /// The BgpPeers whose Secret is unusable, each with the cause.
+    pub(crate) password_errors: BTreeMap<String, String>,
     status: Arc<Status>,
 }
 
@@ -67,6 +69,7 @@ impl PartialEq for BgpFacts {
         self.own == other.own
             && self.unmet == other.unmet
             && self.refused == other.refused
+            && self.password_errors == other.password_errors
             && self.status.listener.addresses == other.status.listener.addresses
             && self.peers.len() == other.peers.len()
             && self.peers.keys().all(|peer| self.content(peer) == other.content(peer))
@@ -98,7 +101,20 @@ impl BgpFacts {
         }
 
         let own = plan.own.as_ref().map(|own| (own.asn, own.router_id)).map_err(ToString::to_string);
-        Self { own, peers, unmet: all_unmet, refused, status }
+        Self { own, peers, unmet: all_unmet, refused, password_errors: BTreeMap::new(), status }
+    }
+
+    /// Adds why the Secrets of the planned sessions are unusable. `why_unusable` gets the name of a Secret and a key.
+    pub(crate) fn with_password_errors(
+        self,
+        plan: &BgpPlan,
+        why_unusable: impl Fn(&str, &str) -> Option<String>,
+    ) -> Self {
+        let errors = plan.sessions.iter().filter_map(|(peer, spec)| {
+            let (secret, key) = spec.peering.password_secret()?;
+            Some((peer.clone(), why_unusable(secret, key)?))
+        });
+        Self { password_errors: errors.collect(), ..self }
     }
 
     /// The BgpPeers with which this node should have a session.
@@ -201,6 +217,7 @@ impl BgpFacts {
             peer: peer.to_owned(),
             state: Some(state_name(State::Idle).to_owned()),
             reason: self.refused.get(peer).map(|reason| (*reason).to_owned()),
+            password_error: self.password_errors.get(peer).cloned(),
             neighbor: Some(facts.neighbor.clone()),
             local_as: Some(facts.local_asn.get().into()),
             peer_as: router.map(|router| router.asn.get().into()),

@@ -66,6 +66,13 @@ impl BgpSessions {
         self.seen.sessions.iter().filter(|(_, status)| status.is_reconnecting).map(|(name, _)| name.clone()).collect()
     }
 
+    /// See [`LocalFacts::retries_hold_time`](ironlb_speaker_core::LocalFacts::retries_hold_time).
+    pub(crate) fn retries_hold_time(&self) -> bool {
+        let enabled = self.setup.sessions.iter().filter(|(_, session)| session.admin_down.is_none());
+        let mut statuses = enabled.filter_map(|(name, _)| self.seen.sessions.get(name));
+        statuses.any(|status| status.is_offer_rejected && status.state != State::Established)
+    }
+
     /// Returns when the status of a session changed. Cancel-safe.
     pub(crate) async fn changed(&mut self) {
         loop {

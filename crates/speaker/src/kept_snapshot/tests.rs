@@ -1,6 +1,6 @@
 use ironlb_model::{
-    BgpPeer, Chain, Disposition, DrainCause, Endpoint, Endpoints, IngressAddress, IpFamily, MatchOption, Pattern,
-    Peering, Policy, PrefixRange, RouteAction, RouteCondition, Selector, ServiceId, SetOption, Statement,
+    BgpPeer, Chain, Disposition, DrainCause, Endpoint, Endpoints, IngressAddress, IpFamily, MatchOption, Password,
+    Pattern, Peering, Policy, PrefixRange, RouteAction, RouteCondition, Selector, ServiceId, SetOption, Statement,
     TrafficPolicy,
 };
 use proptest::prelude::*;

@@ -1,15 +1,18 @@
 //! What the worker gives to the state machine: the snapshot, and the facts about this node.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Objects, addresses_without_subnet};
+use ironlb_announce::{FullSnapshot, Objects, addresses_without_subnet};
 use ironlb_host::clock;
-use ironlb_model::{Timestamp, WallTime};
-use ironlb_speaker_core::{Input, LocalFacts, pause_after};
+use ironlb_k8s::NoPassword;
+use ironlb_k8s::watch::kind::OwnStatus;
+use ironlb_model::{Peering, Timestamp, WallTime};
+use ironlb_speaker_core::{Input, LocalFacts, MissingInput, StartFacts, pause_after};
 use tracing::debug;
 
-use super::Worker;
+use super::{Context, Worker};
 use crate::kernel_routes::on_link_prefixes;
 
 impl Worker {
@@ -61,6 +64,9 @@ impl Worker {
                 has_changed && !is_deferred
             });
             pause = pause_after(&objects.reduced);
+            if self.decision.is_none() {
+                let _ = self.context.to_machine.send(Input::StartFacts(self.start_facts(&snapshot))).await;
+            }
             let input = if is_listed { Input::Snapshot(objects) } else { Input::KeptSnapshot(objects) };
             let _ = self.context.to_machine.send(input).await;
         }
@@ -86,6 +92,24 @@ impl Worker {
         }
     }
 
+    /// The passwords of the saved snapshot do not count, because they are dropped when the API server answers.
+    fn start_facts(&self, snapshot: &FullSnapshot) -> StartFacts {
+        let Context { stores, node, .. } = &self.context;
+        let mut missing_passwords = BTreeMap::new();
+        for (peer, object) in &snapshot.bgp_peers {
+            let Some((secret, key)) = object.peering.as_ref().and_then(Peering::password_secret) else { continue };
+            let missing = match stores.password(secret, key) {
+                Ok(_) => continue,
+                Err(NoPassword::Unread(_)) => MissingInput::Unread,
+                Err(NoPassword::Unusable(cause)) => MissingInput::Password { peer: peer.clone(), cause },
+            };
+            missing_passwords.insert(peer.clone(), missing);
+        }
+
+        let earlier_sessions = stores.speakers.own_status(node).map_or_default(|status| earlier_sessions(&status));
+        StartFacts { earlier_sessions, missing_passwords }
+    }
+
     fn local_facts(&mut self, stale_since: Option<Timestamp>, last_contact: Option<Timestamp>) -> LocalFacts {
         let context = &mut self.context;
         let rules = context.rules.status.borrow().decided.clone();
@@ -103,6 +127,7 @@ impl Worker {
             default_next_hops: self.routes.default_next_hops().clone(),
             established: context.bgp.established(),
             reconnecting: context.bgp.reconnecting(),
+            retries_hold_time: context.bgp.retries_hold_time(),
             looping: self.aggregates.looping().clone(),
             proxy_answers: context.kube_proxy.answers(),
             faults,
@@ -111,5 +136,36 @@ impl Worker {
             last_contact,
             booted: WallTime(clock::boot_time().as_secs().cast_signed()),
         }
+    }
+}
+
+/// See [`StartFacts::earlier_sessions`]. A session that has ended counts, or one restart of the router would let a rollout
+/// replace all speakers.
+fn earlier_sessions(status: &OwnStatus) -> BTreeSet<String> {
+    let OwnStatus::Speaker(status) = status else { return BTreeSet::new() };
+    let sessions = status.bgp.iter().flat_map(|bgp| bgp.sessions.iter().flatten());
+    let were_up = sessions.filter(|session| session.established_time.is_some() || session.last_end_time.is_some());
+    were_up.map(|session| session.peer.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use ironlb_api::SpeakerStatus;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_session_that_was_established_counts_as_an_earlier_one() {
+        let time = "2027-01-01T00:00:00Z";
+        let sessions = json!([
+            {"peer": "up", "state": "ESTABLISHED", "establishedTime": time},
+            {"peer": "restarting", "state": "ACTIVE", "lastEndTime": time},
+            {"peer": "never-up", "state": "ACTIVE", "lastErrorTime": time},
+            {"peer": "without-password", "state": "IDLE", "reason": "BgpPasswordMissing", "peerRouterId": "192.0.2.1"},
+        ]);
+        let status: SpeakerStatus = serde_json::from_value(json!({"bgp": {"sessions": sessions}})).unwrap();
+
+        assert_eq!(Vec::from_iter(earlier_sessions(&OwnStatus::Speaker(status.into()))), ["restarting", "up"]);
     }
 }

@@ -42,9 +42,11 @@ impl Worker {
     }
 
     fn speaker_facts(&self, decision: &Decision) -> SpeakerFacts {
-        let Context { incarnation, hello_keys, bgp, rules, .. } = &self.context;
+        let Context { incarnation, hello_keys, bgp, rules, stores, .. } = &self.context;
         let Decision { step, report, .. } = decision;
-        let bgp = bgp.facts(&step.announcements.bgp);
+        let plan = &step.announcements.bgp;
+        let bgp =
+            bgp.facts(plan).with_password_errors(plan, |secret, key| stores.why_password_is_unusable(secret, key));
         let no_key = if report.shared.key_id.is_none() { hello_keys.borrow().clone().err() } else { None };
         let rules = rules.status.borrow().clone();
         let unopened_state = self.context.state_error.clone().map(|error| (error, self.started));

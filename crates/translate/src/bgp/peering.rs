@@ -403,13 +403,15 @@ fn read_timers(given: Option<&Timers>, problems: &mut Problems) -> SessionTimers
     let TimersConfig { connect_retry, hold_time, keepalive_interval, minimum_advertisement_interval: _ } = config;
     let longest = u64::from(u16::MAX);
 
-    let mut hold_time =
-        problems.read_seconds(&format!("{PATH}.holdTime"), hold_time.as_deref(), 0..=longest, default.hold_time);
+    // A keepalive interval is chosen for a certain hold time, so a shorter one could end the session.
+    let is_configured = non_blank(hold_time.as_deref()).or(non_blank(keepalive_interval.as_deref())).is_some();
+    let field = format!("{PATH}.holdTime");
+    let mut hold_time = problems.read_seconds(&field, hold_time.as_deref(), 0..=longest, SessionTimers::RFC_HOLD_TIME);
     // RFC 4271 section 4.2: "The calculated value MUST be either zero or at least three seconds."
     if (1..3).contains(&hold_time.as_secs()) {
         let message =
             "the hold time must be 0 or at least 3 seconds; until this is corrected, ironlb uses 3".to_owned();
-        problems.report_invalid(&format!("{PATH}.holdTime"), message);
+        problems.report_invalid(&field, message);
         hold_time = Duration::from_secs(3);
     }
 
@@ -422,7 +424,7 @@ fn read_timers(given: Option<&Timers>, problems: &mut Problems) -> SessionTimers
             1..=longest,
             default.connect_retry,
         ),
-        hold_time,
+        hold_time: is_configured.then_some(hold_time),
         keepalive: (!keepalive.is_zero()).then_some(keepalive),
     }
 }

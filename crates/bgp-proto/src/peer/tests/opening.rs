@@ -49,9 +49,6 @@ fn nothing_is_sent_before_the_routes_are_known() {
 //= https://www.rfc-editor.org/rfc/rfc4271#section-4.4
 //= type=test
 //# periodic KEEPALIVE messages MUST NOT be sent.
-//= https://www.rfc-editor.org/rfc/rfc4271#section-6.2
-//= type=test
-//# MUST use the negotiated value for the Hold Time.
 //= https://www.rfc-editor.org/rfc/rfc4271#section-10
 //= type=test
 //# MUST allow the HoldTimer to be configurable on a per-peer basis

@@ -33,6 +33,11 @@ fn problems_of_bgp_are_found() {
         (with_conditions("BgpPeer leaf", &[]), "Error StatusNotWritten"),
         (json!({"BgpPeer leaf": {"spec": {"conf": {"authPassword": "p"}}}}), "Warning PlaintextPassword"),
         (json!({"Speaker n1": {"status": {"bgp": {"listeners": listeners}}}}), "Warning BgpListenFailed"),
+        (with_session(&json!({"passwordError": "no Secret"})), "Warning PasswordSecretUnusable"),
+        (
+            with_session(&json!({"state": "IDLE", "reason": "BgpPasswordMissing", "passwordError": "no Secret"})),
+            "Error BgpPasswordMissing",
+        ),
     ]);
 }
 

@@ -71,7 +71,7 @@ fn session_is_configured_as_its_bgp_peer_demands() {
         strict: true,
     };
     let mut requested = Peering { passive: true, port: 1790, bfd: Some(bfd), admin_down: true, ..peering() };
-    requested.timers.hold_time = Duration::from_secs(9);
+    requested.timers.hold_time = Some(Duration::from_secs(9));
     requested.families = [
         (IpFamily::V4, FamilySettings { add_path_send: 10, ..FamilySettings::default() }),
         (IpFamily::V6, FamilySettings { without_restart: true, ..FamilySettings::default() }),
@@ -90,6 +90,7 @@ fn session_is_configured_as_its_bgp_peer_demands() {
     assert_eq!(session.config.local_as.get(), 64_512);
     assert_eq!(session.config.peer_as.number().unwrap().get(), 65_000);
     assert_eq!(session.config.timing.hold.seconds(), 9);
+    assert_eq!(session.config.open(false).hold_time, 9);
     assert!(session.config.passive);
     assert_eq!(session.port, 1790);
 
@@ -110,6 +111,14 @@ fn session_is_configured_as_its_bgp_peer_demands() {
     requested.graceful_restart = Some(GracefulRestart { helper_only: true, ..restart });
     let setup = configured(&with_peers(&[("leaf", requested)])).setup;
     assert_eq!(setup.sessions["leaf"].config.graceful_restart, None, "helper_only does not offer graceful restart");
+}
+
+#[test]
+fn session_without_timers_offers_30_seconds_and_waits_for_90() {
+    let config = &configured(&with_peers(&[("leaf", peering())])).setup.sessions["leaf"].config;
+
+    assert_eq!(config.open(false).hold_time, 30);
+    assert_eq!(config.timing.hold.seconds(), 90);
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn seconds(number: u64) -> Duration {
 }
 
 #[test]
-fn the_smallest_peer_has_openelbs_defaults() {
+fn the_smallest_peer_has_the_defaults() {
     let (read, problems) = read(with(json!({})));
 
     let read = read.unwrap();
@@ -36,7 +36,7 @@ fn the_smallest_peer_has_openelbs_defaults() {
     assert_eq!(read.local_asn, None);
     assert_eq!(read.port, 179);
     assert_eq!(read.families, [(IpFamily::V4, FamilySettings { add_path_send: 1, without_restart: false })].into());
-    assert_eq!(read.timers.hold_time, seconds(90));
+    assert_eq!(read.timers.offered_hold_time(), seconds(30));
     assert_eq!(read.timers.connect_retry, seconds(5));
     assert_eq!(read.distance, Distance::Default);
     assert!(!read.passive);
@@ -74,7 +74,7 @@ fn every_field_is_read() {
 
     let timers = read.timers;
     assert_eq!(timers.connect_retry, seconds(5));
-    assert_eq!(timers.hold_time, seconds(9));
+    assert_eq!(timers.hold_time, Some(seconds(9)));
     assert_eq!(timers.keepalive, Some(seconds(3)));
     assert_eq!(read.graceful_restart.unwrap().restart_time, seconds(30));
     assert_eq!(read.families.values().map(|family| family.add_path_send).collect::<Vec<_>>(), [4, 0]);
@@ -235,7 +235,7 @@ fn an_invalid_field_is_reported() {
 
     let hold = with(json!({"timers": {"config": {"holdTime": "2"}}}));
     let security = with(json!({"ttlSecurity": {"hops": 300}}));
-    assert_eq!(read(hold).0.unwrap().timers.hold_time, seconds(3));
+    assert_eq!(read(hold).0.unwrap().timers.hold_time, Some(seconds(3)));
     assert_eq!(read(security).0.unwrap().distance, Distance::Security(1), "a strict setting stays strict");
 }
 
@@ -342,6 +342,23 @@ fn description_in_crd(path: &str) -> String {
 }
 
 #[test]
+fn only_a_peer_without_a_hold_time_and_a_keepalive_interval_has_the_short_default() {
+    for (config, hold_time) in [
+        (json!({}), None),
+        (json!({"connectRetry": "1", "holdTime": "", "keepaliveInterval": " "}), None),
+        (json!({"holdTime": "30"}), Some(30)),
+        (json!({"holdTime": "0"}), Some(0)),
+        (json!({"holdTime": "soon"}), Some(90)),
+        (json!({"keepaliveInterval": "30"}), Some(90)),
+        (json!({"holdTime": "180", "keepaliveInterval": "30"}), Some(180)),
+    ] {
+        let timers = read(with(json!({"timers": {"config": config}}))).0.unwrap().timers;
+
+        assert_eq!(timers.hold_time, hold_time.map(seconds), "{config}");
+    }
+}
+
+#[test]
 fn descriptions_in_the_crd_name_the_defaults() {
     let features_without_settings = with(json!({
         "gracefulRestart": {"enabled": true},
@@ -357,7 +374,7 @@ fn descriptions_in_the_crd_name_the_defaults() {
     let Distance::Ttl(ttl) = defaults.distance else { panic!("{:?}", defaults.distance) };
     for (path, default) in [
         ("timers.config.connectRetry", defaults.timers.connect_retry.as_secs().to_string()),
-        ("timers.config.holdTime", defaults.timers.hold_time.as_secs().to_string()),
+        ("timers.config.holdTime", defaults.timers.offered_hold_time().as_secs().to_string()),
         ("transport.remotePort", defaults.port.to_string()),
         ("ebgpMultihop.multihopTtl", ttl.to_string()),
         ("gracefulRestart.restartTime", defaults.graceful_restart.unwrap().restart_time.as_secs().to_string()),
@@ -431,6 +448,7 @@ fn a_timer_may_have_a_unit() {
     }
     for text in ["3500ms", "-12s", "19h", "1d", "s", "9999999999999999999999h"] {
         let (read, problems) = timers(text);
-        assert_eq!((read, problems.len()), (SessionTimers::default(), 3), "{text}");
+        let fallback = SessionTimers { hold_time: Some(seconds(90)), ..SessionTimers::default() };
+        assert_eq!((read, problems.len()), (fallback, 3), "{text}");
     }
 }
