@@ -135,6 +135,8 @@ pub fn routers() -> SitePlan {
             bgp::router_page::SCENARIO,
             bgp::routes::SCENARIO,
             bgp::settings::SCENARIO,
+            bgp::safe_rollout::SCENARIO,
+            bgp::excluded_nodes::SCENARIO,
             bgp::racks::SCENARIO,
             bgp::families::SCENARIO,
             bgp::announced::SCENARIO,

@@ -3,10 +3,12 @@
 pub mod announced;
 pub mod calm;
 pub mod disruptions;
+pub mod excluded_nodes;
 pub mod families;
 pub mod layer2_and_bgp;
 pub mod quick_start;
 pub mod racks;
 pub mod router_page;
 pub mod routes;
+pub mod safe_rollout;
 pub mod settings;

@@ -209,8 +209,8 @@ impl Row {
             Self::Bfd => Neighbor { bfd: Some(Bfd::each(1000, 3)), ..plain },
             Self::Restart => Neighbor { graceful_restart: true, add_path: true, ..plain },
             Self::RestartBfd => {
-                // Without this option, BIRD 2.0 removes the routes when BFD goes down, even with AdminDown and during a
-                // graceful restart.
+                // `docs/routers.md` advises against this option. But without it, BIRD before 2.14, as in Debian 12, removes
+                // the routes at each AdminDown of BFD, so this row could not show that ironlb restarts gracefully.
                 let extra = if router.software() == Software::Bird { "bfd graceful;" } else { "" };
                 Neighbor { graceful_restart: true, bfd: Some(Bfd::each(1000, 3)), extra: extra.to_owned(), ..plain }
             }

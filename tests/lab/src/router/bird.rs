@@ -1,4 +1,7 @@
 //! BIRD: one configuration file, one program, and a command line that prints text.
+//!
+//! The configuration is that of `docs/routers.md`. Each difference is a field of the [`RouterConfig`], or has its reason
+//! beside it, because a setting that users lack can hide a fault.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -14,6 +17,9 @@ use crate::spec::Address;
 pub(super) const SESSIONS: &str = "show protocols all";
 pub(super) const BFD: &str = "show bfd sessions";
 
+/// Unlike the page's filter, it accepts all prefixes, because each test has its own pools.
+const FILTER: &str = "filter from_ironlb { if (65535, 0) ~ bgp_community then bgp_local_pref = 0; accept; }\n";
+
 pub(super) fn paths_command(prefix: &str) -> String {
     // `where` instead of `for`, which fails without a route.
     format!("show route all where net = {prefix}")
@@ -21,11 +27,13 @@ pub(super) fn paths_command(prefix: &str) -> String {
 
 pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Path) -> (Files, Vec<Program>) {
     let directory = directory.display().to_string();
+    // Tests read the log. They also add addresses to running routers, so BIRD scans the interfaces each second.
     let mut text = format!("log stderr all;\nrouter id {};\nprotocol device {{ scan time 1; }}\n", address.v4);
+    text += FILTER;
     for (ipv6, family) in [(false, "ipv4"), (true, "ipv6")] {
         _ = writeln!(
             text,
-            "protocol kernel kernel_{family} {{ merge paths on limit 16; {family} {{ import none; export where source = RTS_BGP; }}; }}"
+            "protocol kernel kernel_{family} {{ merge paths on; {family} {{ export where source = RTS_BGP; }}; }}"
         );
         let own: String = config.originates(ipv6).map(|prefix| format!(" route {prefix} blackhole;")).collect();
         _ = writeln!(text, "protocol static own_{family} {{ {family};{own} }}");
@@ -72,9 +80,10 @@ fn session(address: &Address, config: &RouterConfig, neighbor: &Neighbor) -> Str
     } else {
         (format!("{} ", address.of_family(peer)), String::new())
     };
+    // The page's router is passive. One that connects tries each second, because tests wait for it.
     let mut text = format!(
         "local {local}port {} as {}; neighbor {peer} port {port} as {asn};{place} hold time {hold_time}; keepalive time {}; \
-         connect retry time 1; connect delay time 1; error wait time 1,2;",
+         connect retry time 1; connect delay time 1; error wait time 1, 5;",
         config.port,
         config.asn,
         neighbor.keepalive(),
@@ -91,10 +100,12 @@ fn session(address: &Address, config: &RouterConfig, neighbor: &Neighbor) -> Str
     for (is_wanted, line) in [(neighbor.passive, " passive on;"), (neighbor.ttl_security, " ttl security on;")] {
         text += if is_wanted { line } else { "" };
     }
-    text += if neighbor.graceful_restart { " graceful restart on;" } else { " graceful restart off;" };
+    // By default, BIRD keeps the routes of a neighbor that restarts.
+    text += if neighbor.graceful_restart { "" } else { " graceful restart off;" };
     for (is_wanted, family) in [(neighbor.ipv4, "ipv4"), (neighbor.ipv6, "ipv6")] {
         if is_wanted {
-            let mut channel = "import all; export where source = RTS_STATIC;".to_owned();
+            // The static routes are those of `RouterConfig::originate`, so there are usually none.
+            let mut channel = "import filter from_ironlb; export where source = RTS_STATIC;".to_owned();
             channel += if neighbor.next_hop_self { " next hop self;" } else { "" };
             channel += if neighbor.add_path { " add paths rx;" } else { "" };
             channel += if neighbor.extended_next_hop && family == "ipv4" { " extended next hop on;" } else { "" };

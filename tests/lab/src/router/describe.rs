@@ -124,7 +124,8 @@ pub struct Neighbor {
     pub asn: u32,
     /// The port to connect to.
     pub port: u16,
-    /// The hold time in seconds. Keepalives are sent after a third of it.
+    /// The hold time in seconds. Keepalives are sent after a third of it. The default is shorter than that of a router,
+    /// because tests wait for it.
     pub hold_time: u16,
     /// True if the session carries IPv4 routes.
     pub ipv4: bool,
@@ -132,7 +133,8 @@ pub struct Neighbor {
     pub ipv6: bool,
     /// The password for TCP MD5.
     pub password: Option<String>,
-    /// True if the router only accepts connections.
+    /// True if the router only accepts connections, as in `docs/routers.md`. By default both sides connect, so that tests
+    /// include collisions.
     pub passive: bool,
     /// The number of hops to the neighbor.
     pub multihop: Option<u8>,

@@ -1,4 +1,7 @@
 //! FRR: one configuration file for each daemon. `vtysh -f` would silently skip daemons that do not listen yet.
+//!
+//! The configuration is that of `docs/routers.md`. Each difference is a field of the [`RouterConfig`], or has its reason
+//! beside it, because a setting that users lack can hide a fault.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -77,14 +80,16 @@ fn program(name: &'static str, directory: &str) -> Program {
 
 fn bgpd(address: &Address, config: &RouterConfig) -> String {
     let mut text = format!(
-        "frr defaults datacenter
-route-map global-next-hop permit 1
+        "route-map global-next-hop permit 1
  set ipv6 next-hop prefer-global
 exit
 router bgp {asn}
  bgp router-id {id}
+ ! There is no inbound filter, because each test has its own pools.
  no bgp ebgp-requires-policy
+ ! The prefixes that a test originates have no route.
  no bgp network import-check
+ ! The table for other routers requires this if nodes have different AS numbers.
  bgp bestpath as-path multipath-relax
 ",
         asn = config.asn,
@@ -127,8 +132,8 @@ fn neighbor_lines(neighbor: &Neighbor) -> Vec<String> {
     let mut lines = vec![
         format!("remote-as {asn}"),
         format!("timers {} {hold_time}", neighbor.keepalive()),
+        // The page's router is passive. One that connects tries each second, because tests wait for it.
         "timers connect 1".into(),
-        "advertisement-interval 0".into(),
         format!("port {port}"),
     ];
     lines.extend(is_link_local(address).then(|| format!("interface {NIC}")));
@@ -136,8 +141,8 @@ fn neighbor_lines(neighbor: &Neighbor) -> Vec<String> {
     lines.extend(neighbor.passive.then(|| "passive".into()));
     lines.extend(neighbor.multihop.map(|hops| format!("ebgp-multihop {hops}")));
     lines.extend(neighbor.ttl_security.then(|| "ttl-security hops 1".into()));
-    let restart = if neighbor.graceful_restart { "graceful-restart" } else { "graceful-restart-disable" };
-    lines.push(restart.into());
+    // By default, FRR keeps the routes of a neighbor that restarts.
+    lines.extend((!neighbor.graceful_restart).then(|| "graceful-restart-disable".into()));
     lines.extend(neighbor.extended_next_hop.then(|| "capability extended-nexthop".into()));
     if neighbor.bfd.is_some() {
         lines.extend(["bfd".into(), format!("bfd profile of-{address}")]);

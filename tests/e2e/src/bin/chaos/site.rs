@@ -75,6 +75,7 @@ pub(crate) async fn serve(ns: &TestNamespace<'_>, protection: Protection) -> Res
     let (cluster, router) = (ns.cluster(), Site::second_address(ROUTER));
     let neighbors = (1..=3).map(|node| {
         let mut neighbor = fabric::neighbor(Site::second_address(node), protection, cluster.bfd_ms);
+        // The sessions run on the second LAN.
         neighbor.extra = format!("source address {router};");
         neighbor
     });

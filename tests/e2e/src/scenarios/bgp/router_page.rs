@@ -2,8 +2,9 @@
 //! Only the address and the name of the router are replaced.
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
 use ironlb_api::names::condition;
-use ironlb_lab::{RouterConfig, Software, wait_for};
+use ironlb_lab::{Router, RouterConfig, Site, Software, wait_for};
 use serde_json::json;
 
 use crate::cluster::PATIENCE;
@@ -19,7 +20,7 @@ const ROUTER: &str = "192.168.0.241";
 
 pub const SCENARIO: Scenario = Scenario {
     name: "router-page",
-    shows: "with the configurations of docs/routers.md, FRR and BIRD have BFD, graceful restart and all nodes as next hops, and refuse addresses outside the pool",
+    shows: "with the configurations of docs/routers.md, FRR and BIRD have BFD, graceful restart and all nodes as next hops, refuse addresses outside the pool, and accept a node again after a short outage",
     // The page's Eip contains addresses outside the LAN.
     first_address: 17,
     run: |ns| Box::pin(run(ns)),
@@ -73,6 +74,32 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     for router in site.routers() {
         ensure!(fabric::next_hops(router, outside).await?.is_empty(), "{} accepts {outside}", router.name());
         fabric::wait_for_answers(router, &fabric::probe(ns, router, vip, "answers").await?).await?;
+    }
+    node_returns_after_an_outage(site).await
+}
+
+/// BFD ends the sessions of a node whose frames are lost for a moment.
+async fn node_returns_after_an_outage(site: &Site) -> Result<()> {
+    let node = site.node(1);
+    site.partition(&[node.name()], &Vec::from_iter(site.routers().iter().map(Router::name)))?;
+    let ended = try_join_all(site.routers().iter().map(|router| {
+        wait_for(PATIENCE, "the router to end the session", || async {
+            Ok(Some(fabric::session(router, node).await?).filter(|session| !session.is_established))
+        })
+    }))
+    .await;
+    site.heal()?;
+
+    for (router, session) in site.routers().iter().zip(ended?) {
+        // BIRD shows the remaining and the whole wait, such as `Error wait: 48.211/60`, if it has not passed yet.
+        let wait = session.details.lines().find(|line| line.contains("Error wait"));
+        let seconds = wait.and_then(|line| line.rsplit_once('/')).map(|(_, whole)| whole.trim().parse::<u32>());
+        ensure!(
+            seconds.transpose()?.is_none_or(|seconds| seconds <= 5),
+            "{} refuses the node: {wait:?}",
+            router.name()
+        );
+        router.established(node.ipv4()).await?;
     }
     Ok(())
 }

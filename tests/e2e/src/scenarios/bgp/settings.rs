@@ -263,7 +263,13 @@ async fn with_bird(ns: &TestNamespace<'_>, node: &Node) -> Result<SpeakerSession
     .await
 }
 
-async fn wait_for_peer(ns: &TestNamespace<'_>, router: &Router, kind: &str, status: &str, message: &str) -> Result<()> {
+pub(super) async fn wait_for_peer(
+    ns: &TestNamespace<'_>,
+    router: &Router,
+    kind: &str,
+    status: &str,
+    message: &str,
+) -> Result<()> {
     let (api, name): (Api<BgpPeer>, _) = (Api::all(ns.cluster().site.client()), fabric::peer_name(ns, router));
     wait_for(PATIENCE, &format!("{kind} of BgpPeer {name} to be {status} with {message:?}"), || async {
         has_condition(api.get(&name).await?.status.and_then(|status| status.conditions), kind, status, message)
