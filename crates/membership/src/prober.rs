@@ -3,8 +3,9 @@
 //! A *series* has up to three probes for one address. Its caller repeats a `run_*_series` call at each step: the call
 //! queues the next probe when that is due, and returns the result at the end. [`Prober::take_probes`] has the queue.
 //!
-//! In IPv4, a request for the address of another host has a source, so that the host sees no conflict. Proxy ARP or a
-//! switch may reply to it. So a reply counts only after a *confirmation*: a probe without a source to its sender.
+//! A request for the address of another host has a source, so that the host sees no conflict. Only the series before
+//! the claim of an IPv6 vip has none. A proxy or a switch may reply to such a request. So a reply counts only after a
+//! *confirmation*: a probe without a source to its sender.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -373,7 +374,6 @@ impl Prober {
         let choose = |so_far: &VipSeries| {
             has_probed = true;
             match so_far.series.sent + 1 {
-                _ if vip.is_ipv6() => WITHOUT_SOURCE,
                 // The host has fallen silent, or another one answers for it.
                 PROBES_IN_A_SERIES => WITH_SOURCE,
                 _ => Probe { to: host, ..WITH_SOURCE },

@@ -28,8 +28,8 @@ pub struct Probe {
 pub enum ProbeKind {
     /// For a vip. It has no source.
     Vip,
-    /// For an IPv4 vip that another host may use. It has a source if the interface is in the vip's subnet, or has only
-    /// a /32.
+    /// For a vip that another host may use. In IPv4, it has a source if the interface is in the vip's subnet, or has
+    /// only a /32.
     NewVip,
     /// For a vip whose answer check got no answer. It has any address of the interface as its source.
     UnansweredVip,

@@ -5,6 +5,7 @@ mod fabric;
 mod flood;
 mod lans;
 mod site;
+mod speakers;
 mod switch;
 
 use std::assert_matches;
