@@ -9,11 +9,12 @@ mod tcp;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ironlb_diagnose::ObjectFinding;
+use ironlb_diagnose::{Installation, ObjectFinding, ServiceState, service_states};
+use ironlb_ipam::{EIP_WAIT, LONGEST_EIP_WAIT};
 use ironlb_k8s::Clients;
 use ironlb_k8s::client::WatchError;
 use ironlb_k8s::read_once::EndpointsOf;
-use ironlb_model::{ObjectRef, Reason, ServiceId};
+use ironlb_model::{Leader, ObjectRef, Reason, ServiceId};
 use jiff::Timestamp;
 
 use self::findings::Test;
@@ -57,7 +58,14 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         );
     };
     let findings = match notify_if_slow(read(&args.connection, &clients), notify).await {
-        Ok(facts) => check_and_test(&args, &facts).await,
+        Ok(facts) => {
+            let read_again = async |pause: Duration| {
+                eprintln!("The controller has not written a new address yet; checking again in {} s.", pause.as_secs());
+                tokio::time::sleep(pause).await;
+                ClusterFacts::read(&args.connection, &clients, EndpointsOf::All).await
+            };
+            check_and_test(&args, &after_eip_wait(facts, read_again).await).await
+        }
         Err(Unreachable { server, error }) => {
             let finding = ObjectFinding::new(Reason::RequestFailed.name(), format!("API server {server}"), error);
             Findings::with_test(vec![finding], Test::WithoutApiServer)
@@ -71,6 +79,24 @@ async fn read(connection: &Connection, clients: &Clients) -> Result<ClusterFacts
     // `doctor` waits for a slow API server, because its result may explain why the server is slow.
     Unreachable::check(clients, |error| !matches!(error, WatchError::Timeout(_))).await?;
     Ok(ClusterFacts::read(connection, clients, EndpointsOf::All).await)
+}
+
+/// Reads again while an address is missing only because the controller may be waiting after an edit of an Eip. No object
+/// shows that wait. `read` gets the time to sleep first.
+async fn after_eip_wait(mut facts: ClusterFacts, read: impl AsyncFn(Duration) -> ClusterFacts) -> ClusterFacts {
+    for pause in [EIP_WAIT + Duration::from_secs(1), LONGEST_EIP_WAIT - EIP_WAIT] {
+        let Installation { leader, refusals, missing, .. } = &facts.installation;
+        let is_due = |state: &ServiceState| {
+            state.has_unwritten && !refusals.contains_key(&ObjectRef::Service(state.service.id.clone()))
+        };
+        if leader.as_ref().is_none_or(Leader::is_expired)
+            || !service_states(&facts.snapshot, missing).iter().any(is_due)
+        {
+            break;
+        }
+        facts = read(pause).await;
+    }
+    facts
 }
 
 /// The time counts for all requests together, because an API server without etcd still answers the first one.

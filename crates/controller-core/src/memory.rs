@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use ironlb_diagnose::named;
 use ironlb_ipam::{
-    ConflictMemory, CorrectionWaits, DeletedServices, FloatingAddresses, NewEips, Overlay, Plan, RefusalCause,
+    ConflictMemory, CorrectionWaits, DeletedServices, EipWait, FloatingAddresses, Overlay, Plan, RefusalCause,
     TryMemory, exposed_by_take_over,
 };
 use ironlb_model::{
@@ -69,7 +69,7 @@ pub struct Memory {
     pub(crate) several_owners: BTreeMap<IpAddr, Timestamp>,
     /// Events to send.
     events: Vec<Event>,
-    new_eips: NewEips,
+    eip_wait: EipWait,
     deleted: DeletedServices,
     floating: FloatingAddresses,
     corrections: CorrectionWaits,
@@ -97,7 +97,7 @@ impl Memory {
             awaited_reports: BTreeMap::new(),
             several_owners: BTreeMap::new(),
             events: Vec::new(),
-            new_eips: NewEips::default(),
+            eip_wait: EipWait::default(),
             deleted: DeletedServices::default(),
             floating: FloatingAddresses::default(),
             corrections: CorrectionWaits::default(),
@@ -205,7 +205,7 @@ impl Memory {
             contended: contended.map(|(service, _)| (service.id.clone(), service.status_writer.clone())).collect(),
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
             tries: self.tries.observe(snapshot, now),
-            new_eips: self.new_eips.observe(snapshot, now),
+            awaits_eips: self.eip_wait.observe(snapshot, now),
             awaits_namespaces: snapshot.eips.values().any(|eip| !eip.namespace_selector.is_empty()),
             former: self.deleted.observe(snapshot, now),
             deleted: self.deleted.addresses(),
@@ -218,7 +218,7 @@ impl Memory {
     /// Begins the waits that this plan causes. Returns the time at which the next wait for an address ends.
     pub(crate) fn track_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         [
-            self.new_eips.first_end(now),
+            self.eip_wait.end(),
             self.corrections.start_waits(&plan.corrections, now),
             self.tries.count_failures(plan, now),
             self.floating.first_end(),

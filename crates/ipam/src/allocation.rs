@@ -1,6 +1,7 @@
 //! One planning run: it tries Eips and takes addresses.
 
 mod by_key;
+mod second_family;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -232,13 +233,12 @@ impl<'a> Allocation<'a> {
     pub(crate) fn allocate_remembered(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         let address = need.remembered?;
         // Without a refusal, a later pass would take an address of another Eip, and overwrite the record.
-        if need.outcome.is_none() && need.requested != Some(address) && self.taken.is_free(address) {
-            if self.precedence.lacks_eip_of(service, address) {
-                return Some(Err(RefusalCause::WaitingForEip { service: service.id.clone(), address }));
-            }
-            if let Some(cause) = self.precedence.refusal_if_eip_unavailable(service, address) {
-                return Some(Err(cause));
-            }
+        if need.outcome.is_none()
+            && need.requested != Some(address)
+            && self.taken.is_free(address)
+            && let Some(cause) = self.precedence.refusal_while_waiting_for(service, address)
+        {
+            return Some(Err(cause));
         }
 
         if let Some(eip) = self.precedence.for_remembered(service, address, &self.taken)
@@ -331,8 +331,23 @@ impl<'a> Allocation<'a> {
         if self.precedence.must_wait(service, self.overlay) {
             return None;
         }
+        if let Some(cause) = &need.ruled_out {
+            return Some(Err(RefusalCause::clone(cause)));
+        }
         let untried = self.allocate_untried(service, need)?;
         Some(untried.or_else(|cause| self.retry_failed(service, need).ok_or(cause)))
+    }
+
+    /// The Eips from which the Service can get an address for this need now, without a request.
+    fn offered_now(&mut self, service: &'a Service, need: &Need) -> Vec<EipIndex> {
+        if need.ruled_out.is_some() || self.precedence.must_wait(service, self.overlay) {
+            return Vec::new();
+        }
+        self.precedence.candidates(service, need.family).unwrap_or_default()
+    }
+
+    fn is_reserved_for(&self, service: &Service, address: IpAddr) -> bool {
+        self.reserved.of(address).is_some_and(|entry| entry.reservation.reservee.includes(service))
     }
 
     /// The free address whose failure is longest ago, of those that ironlb would choose for the Service.
@@ -340,7 +355,7 @@ impl<'a> Allocation<'a> {
         if need.tries.is_paused || need.tries.failed.is_empty() {
             return None;
         }
-        let candidates = self.precedence.candidates(service, need.family).unwrap_or_default();
+        let candidates = self.offered_now(service, need);
         let free = need.tries.failed.iter().filter(|one| self.taken.is_free(**one) && !self.taken.is_skipped(**one));
         let mut allowed = free.filter_map(|address| self.allocate_address(service, need, *address).ok());
         allowed.find(|(address, eip)| candidates.contains(eip) || self.reserved.of(*address).is_some())

@@ -80,6 +80,9 @@ pub enum RefusalCause {
     QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
     /// The Eip has no address of this family.
     WrongFamily { eip: EipName, family: IpFamily },
+    /// The Service's address `first`, which is in `eip`, is not from the default or plain Eips that are offered to it.
+    /// `only_lacks_default` is true if `eip` has no selectors, and a default Eip has the family.
+    SecondFamilyRuledOut { family: IpFamily, first: IpAddr, eip: Option<EipName>, only_lacks_default: bool },
     /// The Service's request cannot be read. `problem` names the wrong entry.
     RequestUnreadable { problem: String },
     /// The requested address is of a family that the Service does not have.
@@ -191,6 +194,7 @@ impl RefusalCause {
             | Self::NoEipForProtocol { .. }
             | Self::EipNotForService { .. }
             | Self::EipForOtherNamespaces { .. }
+            | Self::SecondFamilyRuledOut { .. }
             | Self::WrongFamily { .. } => Reason::NoMatchingEip,
             Self::FamilyClosed { .. } | Self::RangesOnlyInAnnotation => Reason::SourceRangesIncomplete,
             Self::EipNotFound { .. } => Reason::EipNotFound,

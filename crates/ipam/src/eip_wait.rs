@@ -1,40 +1,40 @@
-//! The Eips that have just appeared. A file creates one object after another, so a private Eip may be a moment behind a
-//! public one.
+//! The wait after a change of the Eips. A file changes one object after another, so a private Eip may be a moment behind
+//! a public one.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_model::{EipName, Snapshot, Timestamp};
+use ironlb_model::{Snapshot, Timestamp};
 
-/// Chosen: kubectl and GitOps tools create dozens of objects in this time, and a new user hardly notices it.
-const NEW_FOR: Duration = Duration::from_secs(2);
+/// Chosen: kubectl and GitOps tools write dozens of objects in this time, and a new user hardly notices it.
+pub const EIP_WAIT: Duration = Duration::from_secs(2);
 
-/// Until when each Eip is new. The Eips of a leader's first snapshot never are, so a failover delays no address.
+/// Chosen: two tools that fight over an Eip delay a new Service only this long.
+pub const LONGEST_EIP_WAIT: Duration = Duration::from_secs(10);
+
+/// Whether automatic assignment waits. A leader's first snapshot is no change, so a failover delays no address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct NewEips {
-    /// By uid. `None` before the first snapshot.
-    ends: Option<BTreeMap<String, Timestamp>>,
+pub struct EipWait {
+    /// The uid and generation of each Eip, and whether it is a default or is being deleted.
+    seen: Option<Vec<(String, i64, bool, bool)>>,
+    /// The beginning and the end of the wait.
+    wait: Option<(Timestamp, Timestamp)>,
 }
 
-impl NewEips {
-    /// Records the Eips that have appeared since the last call. Returns [`Overlay::new_eips`](crate::Overlay::new_eips).
-    pub fn observe(&mut self, snapshot: &Snapshot, now: Timestamp) -> BTreeSet<EipName> {
-        let before = self.ends.take();
-        let ends = self.ends.insert(BTreeMap::new());
-        let mut new = BTreeSet::new();
-        for eip in snapshot.eips.values() {
-            let end = before.as_ref().map_or(now, |known| known.get(&eip.uid).copied().unwrap_or(now + NEW_FOR));
-            ends.insert(eip.uid.clone(), end);
-            if end > now {
-                new.insert(eip.name.clone());
-            }
+impl EipWait {
+    /// Call it once before each plan. Returns [`Overlay::awaits_eips`](crate::Overlay::awaits_eips).
+    pub fn observe(&mut self, snapshot: &Snapshot, now: Timestamp) -> bool {
+        let eips = snapshot.eips.values().map(|eip| (eip.uid.clone(), eip.generation, eip.is_default, eip.deleting));
+        let before = self.seen.replace(eips.collect());
+        if before.is_some() && before != self.seen {
+            let began = self.wait.map_or(now, |(began, _)| began);
+            self.wait = Some((began, (now + EIP_WAIT).min(began + LONGEST_EIP_WAIT)));
         }
-        new
+        self.wait.take_if(|(_, end)| *end <= now);
+        self.wait.is_some()
     }
 
-    /// The next time at which an Eip stops being new.
     #[must_use]
-    pub fn first_end(&self, now: Timestamp) -> Option<Timestamp> {
-        self.ends.iter().flat_map(BTreeMap::values).copied().filter(|end| *end > now).min()
+    pub fn end(&self) -> Option<Timestamp> {
+        self.wait.map(|(_, end)| end)
     }
 }

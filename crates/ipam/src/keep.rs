@@ -53,6 +53,8 @@ pub(crate) struct Need {
     pub(crate) in_conflict: Option<IpAddr>,
     /// Includes `in_conflict`.
     pub(crate) tries: Tries,
+    /// Why the address of the other family keeps the Service from the Eips that are offered to it.
+    pub(crate) ruled_out: Option<Box<RefusalCause>>,
     /// The first answer of a pass. A refusal stays here even if the Service then gets its remembered address, because
     /// the user must still learn that the request was refused.
     pub(crate) outcome: Option<Result<(), RefusalCause>>,
@@ -73,6 +75,7 @@ impl Need {
             replaces: Vec::new(),
             in_conflict: None,
             tries: Tries::default(),
+            ruled_out: None,
             outcome: None,
         }
     }
@@ -314,11 +317,11 @@ impl Draft<'_> {
         if let Some(address) = in_conflict {
             tries.add_failure(address);
         }
-        Some(Need { family, requested, remembered, only_restores: false, replaces, in_conflict, tries, outcome })
+        Some(Need { requested, remembered, replaces, in_conflict, tries, outcome, ..Need::any(family) })
     }
 
     /// Notes that an address is kept although the annotation requests another. The note comes first, because the first
-    /// note is the reason of the condition, and later plans read that reason.
+    /// note is the reason of the condition, and an older controller reads only that reason after a rollback.
     fn add_note_on_older_rule(&mut self) {
         let held = self.verdict.addresses().find(|address| is_held_by_older_rule(self.service, *address));
         let Some(address) = held else { return };
@@ -462,9 +465,11 @@ pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &
 /// True if OpenELB 0.5 allocated this address, because it used `spec.loadBalancerIP` before the annotation. The address
 /// stays until the user removes one of the two requests. After ironlb has removed OpenELB's finalizer, the status
 /// shows that OpenELB allocated the address.
-fn is_held_by_older_rule(service: &Service, address: IpAddr) -> bool {
+pub(crate) fn is_held_by_older_rule(service: &Service, address: IpAddr) -> bool {
     service.overruled_request == Some(address)
-        && (service.has_openelb_finalizer || service.past.trusted.was_held_by_older_rule)
+        && (service.has_openelb_finalizer
+            || service.past.trusted.was_held_by_older_rule
+            || service.past.marks(address).is_by_older_rule)
 }
 
 /// True if ironlb removes this address from a Service that is no longer ours. Another load balancer may have written

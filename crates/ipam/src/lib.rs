@@ -21,8 +21,9 @@
 //!    named by the Service, or else bound to it, or else default, or else bound to no Service. Within a step the
 //!    priority decides, then the name. A recreated Service prefers its former address, and others take it late
 //!    ([`DeletedServices`]).
-//!    The search skips an address that has just left a node ([`FloatingAddresses`]). It waits while a better Eip may
-//!    still come, or the Namespace of the Service is unknown ([`NewEips`]).
+//!    The search skips an address that has just left a node ([`FloatingAddresses`]). It waits while the Eips
+//!    change ([`EipWait`]), or the Namespace of the Service is unknown. The last two steps give a second IP family only
+//!    beside an address of their own (`allocation/second_family.rs`).
 //! 7. A Service that does not get what it requests has a [`RefusalCause`], which says what to do.
 //! 8. Last, the addresses that no node may announce are marked ([`Vip::is_hidden`]). That changes no allocation.
 //!
@@ -47,12 +48,12 @@ mod cause;
 mod conflict;
 mod deleted;
 mod displaced;
+mod eip_wait;
 mod external_ips;
 mod floating;
 mod hidden;
 mod in_use;
 mod keep;
-mod new_eips;
 mod overlay;
 mod past;
 mod plan;
@@ -73,10 +74,10 @@ pub use allocatable::AllocatablePools;
 pub use cause::{NotShared, OtherService, RefusalCause, how_to_add_ranges};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use deleted::DeletedServices;
+pub use eip_wait::{EIP_WAIT, EipWait, LONGEST_EIP_WAIT};
 pub use floating::FloatingAddresses;
 pub use in_use::User;
 pub use keep::is_held;
-pub use new_eips::NewEips;
 pub use overlay::{AddressConflict, Overlay, Tries};
 pub use past::{PastWriter, Stored};
 pub use plan::{Plan, plan};

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{EipName, IpFamily, MacAddr, NodeName, Pool, ServiceId};
+use ironlb_model::{IpFamily, MacAddr, NodeName, Pool, ServiceId};
 
 /// The input of a plan besides the snapshot: the controller's recent writes, and the facts that need a clock or an
 /// earlier snapshot.
@@ -26,8 +26,8 @@ pub struct Overlay {
     pub conflicts: BTreeMap<IpAddr, AddressConflict>,
     /// The Services whose last new address of a family was in conflict.
     pub tries: BTreeMap<(ServiceId, IpFamily), Tries>,
-    /// The Eips that have just appeared.
-    pub new_eips: BTreeSet<EipName>,
+    /// True if an Eip has just changed, so that further changes may follow.
+    pub awaits_eips: bool,
     /// True if a Service must wait for a Namespace that the snapshot lacks, because an Eip may select its labels. The
     /// commands never set this, because their user may not be allowed to read Namespaces.
     pub awaits_namespaces: bool,

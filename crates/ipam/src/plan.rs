@@ -144,6 +144,9 @@ impl<'a> Drafts<'a> {
         let is_last_pass = pass == Pass::Any;
         for Waiting { index, service, needs, .. } in &mut self.waiting {
             let verdict = &mut self.services[*index].verdict;
+            if is_last_pass {
+                allocation.rule_out_second_family(service, &verdict.vips, needs);
+            }
             let mut is_waiting = false;
             for position in 0..needs.len() {
                 if !needs[position].is_open(pass) || is_superseded(&needs[position], needs, pass) {
@@ -196,7 +199,8 @@ type Allocate<'a> = fn(&mut Allocation<'a>, &'a Service, &Need) -> Option<Alloca
 fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item = Need>) {
     let has_enough = !verdict.vips.is_empty() && service.family_policy == FamilyPolicy::PreferDualStack;
     for need in needs {
-        if let Some(address) = need.in_conflict {
+        // A need that waits has not tried another address yet.
+        if let Some(address) = need.in_conflict.filter(|_| need.outcome.is_some()) {
             verdict.left_to_other_hosts.push(address);
             if need.outcome != Some(Ok(())) {
                 verdict.release(&[address]);

@@ -116,18 +116,44 @@ impl<'a> Precedence<'a> {
         Ok(offers)
     }
 
-    /// True if the [`offers`](Self::offers) may be about to change, because an Eip that selects the Service or the labels
-    /// of its Namespace may be on their way.
-    pub(crate) fn must_wait(&mut self, service: &'a Service, overlay: &Overlay) -> bool {
-        if overlay.awaits_namespaces && !self.snapshot.namespaces.contains_key(&service.id.namespace) {
-            return names(service).next().is_none();
+    /// True if the [`offers`](Self::offers) may be about to change, because an edit of an Eip or the labels of the
+    /// Service's Namespace may be on their way.
+    pub(crate) fn must_wait(&self, service: &Service, overlay: &Overlay) -> bool {
+        let awaits_namespace =
+            overlay.awaits_namespaces && !self.snapshot.namespaces.contains_key(&service.id.namespace);
+        (overlay.awaits_eips || awaits_namespace) && names(service).next().is_none()
+    }
+
+    /// Error if no Eip is named or bound, and `first`, of the other family, is not from the step that would follow. If a
+    /// user has requested `first`, its Eip shows only by its selectors that the Service is private.
+    pub(crate) fn check_second_family(
+        &mut self,
+        service: &'a Service,
+        family: IpFamily,
+        first: IpAddr,
+        is_requested: bool,
+    ) -> Result<(), RefusalCause> {
+        let Ok(offers) = self.offers(service) else { return Ok(()) };
+        let offer = offers.last().map_or(Offer::Open, |(_, offer)| *offer);
+        let own = self.pools.spanning(first);
+        let is_of_step = match offer {
+            Offer::Named | Offer::Bound => true,
+            Offer::Default => self.defaults_for(service).any(|eip| Some(eip) == own),
+            Offer::Protocol | Offer::Open => self.unbound_for(service).any(|eip| Some(eip) == own),
+        };
+        if is_of_step || (is_requested && own.is_some_and(|own| !self.bound.contains(&own))) {
+            return Ok(());
         }
-        !overlay.new_eips.is_empty()
-            && self
-                .offers(service)
-                .into_iter()
-                .flatten()
-                .any(|(eip, offer)| offer > Offer::Bound && overlay.new_eips.contains(&self.pools.eip(eip).name))
+
+        let only_lacks_default = offer == Offer::Default
+            && own.is_some_and(|own| self.unbound.contains(&own))
+            && self.candidates(service, family).is_ok();
+        Err(RefusalCause::SecondFamilyRuledOut {
+            family,
+            first,
+            eip: own.map(|own| self.name(own)),
+            only_lacks_default,
+        })
     }
 
     /// Says which Eip keeps the Service from another one that has this family. `None` if there is no such other Eip, or
@@ -210,9 +236,12 @@ impl<'a> Precedence<'a> {
         self.check_requested(eip?, service, address).ok()
     }
 
-    /// The refusal if the Eip of this recorded address allocates to no Service for now. `None` if the user has named
-    /// other Eips since the Service got the address.
-    pub(crate) fn refusal_if_eip_unavailable(&self, service: &Service, address: IpAddr) -> Option<RefusalCause> {
+    /// The refusal if this recorded address has no Eip, or one that allocates to no Service for now. `None` if the user
+    /// has named other Eips since the Service got the address.
+    pub(crate) fn refusal_while_waiting_for(&self, service: &Service, address: IpAddr) -> Option<RefusalCause> {
+        if self.lacks_eip_of(service, address) {
+            return Some(RefusalCause::WaitingForEip { service: service.id.clone(), address });
+        }
         if has_changed_eip(service, address) != Some(false) {
             return None;
         }
@@ -222,7 +251,7 @@ impl<'a> Precedence<'a> {
 
     /// True if no Eip has this recorded address, and the Service would get it back from a new Eip. If an Eip that the
     /// Service names is missing, the Service waits for that one instead.
-    pub(crate) fn lacks_eip_of(&self, service: &Service, address: IpAddr) -> bool {
+    fn lacks_eip_of(&self, service: &Service, address: IpAddr) -> bool {
         if self.pools.spanning(address).is_some() || service.past.record.all().all(|recorded| recorded != address) {
             return false;
         }

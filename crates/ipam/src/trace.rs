@@ -236,6 +236,9 @@ fn report_search<'a>(allocation: &mut Allocation<'a>, service: &'a Service, need
         if offer.is_none() {
             return EipFinding::NotOffered(allocation.precedence.why_not_offered(eip, service));
         }
+        if let Some(cause) = &need.ruled_out {
+            return EipFinding::Refused(RefusalCause::clone(cause));
+        }
         if let Err(reason) = allocation.precedence.check_usable(eip, service, family) {
             return EipFinding::Refused(reason);
         }

@@ -7,6 +7,7 @@
 #![expect(clippy::missing_panics_doc, reason = "a panic here means that the test itself is wrong")]
 
 mod any;
+pub mod pools;
 pub mod quotes;
 pub mod rerun;
 pub mod site;

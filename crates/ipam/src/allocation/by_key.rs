@@ -6,7 +6,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, IpFamily, Service, Sharing};
+use ironlb_model::{EipIndex, Service, Sharing};
 
 use super::{Allocation, AllocationResult};
 use crate::cause::{NotShared, OtherService, RefusalCause};
@@ -23,15 +23,14 @@ impl<'a> Allocation<'a> {
         let mut held = Vec::from_iter(remembered.into_iter().chain(self.taken.with_key_of(service, need.family)));
         held.retain(|address| !need.replaces.contains(address));
 
-        let offered = self.offered_now(service, need.family);
+        let offered = self.offered_now(service, need);
         let mut joinable = held.into_iter().filter_map(|address| self.join_by_key(service, need, address).ok());
         joinable.find(|(address, eip)| offered.contains(eip) || self.asks_to_join(service, need, *address)).map(Ok)
     }
 
     /// True if more than the key of another project leads the Service to this address.
     fn asks_to_join(&self, service: &Service, need: &Need, address: IpAddr) -> bool {
-        let is_reserved = self.reserved.of(address).is_some_and(|entry| entry.reservation.reservee.includes(service));
-        !service.has_foreign_key() || need.remembered == Some(address) || is_reserved
+        !service.has_foreign_key() || need.remembered == Some(address) || self.is_reserved_for(service, address)
     }
 
     /// This address of the sharing key, if the Service would get it by a request. Unless it asks for the address, it
@@ -50,19 +49,10 @@ impl<'a> Allocation<'a> {
         Ok(joined)
     }
 
-    /// The Eips from which the Service can get an address of this family now, without a request.
-    fn offered_now(&mut self, service: &'a Service, family: IpFamily) -> Vec<EipIndex> {
-        if self.precedence.must_wait(service, self.overlay) {
-            return Vec::new();
-        }
-        self.precedence.candidates(service, family).unwrap_or_default()
-    }
-
     /// The address of the deleted Service with this name, if the search for a free address could give it.
     pub(super) fn allocate_former(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         let former = *self.overlay.former.get(&(service.id.clone(), need.family))?;
-        let eip =
-            self.offered_now(service, need.family).into_iter().find(|eip| self.pools.pool(*eip).contains(former))?;
+        let eip = self.offered_now(service, need).into_iter().find(|eip| self.pools.pool(*eip).contains(former))?;
         (self.allocate_from(eip, service, need) == Ok(former)).then_some(Ok((former, eip)))
     }
 

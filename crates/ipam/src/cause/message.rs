@@ -185,6 +185,16 @@ impl fmt::Display for RefusalCause {
             Self::WrongFamily { eip, family } => {
                 write!(f, "Eip {eip} has no {family} address; add a range to its spec.address, or {EIP_WITH_FAMILY}")
             }
+            Self::SecondFamilyRuledOut { family, first, eip, only_lacks_default } => {
+                let eip = eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"));
+                let other_fix = only_lacks_default.then(|| format!(", or make {eip} a default Eip too"));
+                write!(
+                    f,
+                    "{first} is in {eip}, and other Eips may be public, so they assign no {family} address \
+                     automatically; to get one anyway, request both addresses in annotation {ADDRESSES}{}",
+                    other_fix.unwrap_or_default()
+                )
+            }
             Self::RequestUnreadable { problem } => write!(
                 f,
                 "invalid address request: {problem}; request one address, or one of each family separated by a comma; \
@@ -479,12 +489,12 @@ impl fmt::Display for RefusalCause {
 /// The advice for a Service whose source ranges lack this family.
 #[must_use]
 pub fn how_to_add_ranges(family: IpFamily) -> String {
-    let (all, none) = family.choose(("0.0.0.0/0", "127.0.0.1/32"), ("::/0", "::1/128"));
+    let all = family.choose("0.0.0.0/0", "::/0");
     // The ipset of that mode cannot hold a /0, so kube-proxy drops every client. The halves turn off pod failover.
     let halves = family.choose("0.0.0.0/1 and 128.0.0.0/1", "::/1 and 8000::/1");
     format!(
-        "add the ranges of your clients ({none} admits none), or {all} to admit all (kube-proxy in IPVS mode before \
-         Kubernetes 1.34 needs {halves} instead)"
+        "add the ranges of your clients (some Service proxies then admit all clients: see docs/services.md), or {all} to \
+         admit all (kube-proxy in IPVS mode before Kubernetes 1.34 needs {halves} instead)"
     )
 }
 

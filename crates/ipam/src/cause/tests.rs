@@ -70,10 +70,11 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::EipForOtherNamespaces { .. } => 55,
         RefusalCause::FamilyClosed { .. } => 56,
         RefusalCause::RangesOnlyInAnnotation => 57,
+        RefusalCause::SecondFamilyRuledOut { .. } => 58,
     }
 }
 
-const COUNT: usize = 58;
+const COUNT: usize = 59;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -121,6 +122,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::HeldAgainstReservation { address, eip: eip(), index: 3 },
         RefusalCause::HeldInOtherEip { address, eip: Some(eip()), named: "old".into() },
         RefusalCause::WrongFamily { eip: eip(), family },
+        RefusalCause::SecondFamilyRuledOut { family, first: address, eip: Some(eip()), only_lacks_default: true },
         RefusalCause::RequestUnreadable { problem: "\"10.0.0.300\" is not an IP address".to_owned() },
         RefusalCause::RequestWrongFamily { address },
         RefusalCause::RequestOutsideEip { address, eip: eip() },

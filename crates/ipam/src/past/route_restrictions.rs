@@ -8,6 +8,7 @@ use ironlb_model::{
     AddressRange, Condition, ConditionStatus, Eip, EipName, Marks, Pool, Reason, Restrictions, Service, Snapshot,
 };
 
+use crate::keep::is_held_by_older_rule;
 use crate::verdict::Verdict;
 
 /// Each vip has room for an entry with restrictions.
@@ -76,6 +77,7 @@ impl RouteRestrictions {
                 is_unserved: false,
                 is_without_eip: vip.eip.is_none(),
                 is_restored: is_unannounced && (vip.is_restored || service.past.marks(vip.address).is_restored),
+                is_by_older_rule: is_held_by_older_rule(service, vip.address),
             };
             (vip.address, vip.eip.as_ref(), marks)
         });

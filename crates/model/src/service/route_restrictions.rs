@@ -34,8 +34,9 @@ const HIDDEN: &str = "hidden=true";
 const UNANNOUNCED: &str = "unannounced=true";
 const UNSERVED: &str = "unserved=true";
 const WITHOUT_EIP: &str = "withoutEip=true";
-/// A new mark must come last, because a reader stops at the first field that it does not know.
 const RESTORED: &str = "restored=true";
+/// A new mark must come last, because a reader stops at the first field that it does not know.
+const OLDER_RULE: &str = "olderRule=true";
 
 /// What the controller has recorded about one address of a Service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +57,9 @@ pub struct Marks {
     /// True if `is_unannounced`, and that follows from the record. Clients may know such an address, so it waits for
     /// another host like a requested one, and is never replaced.
     pub is_restored: bool,
+    /// True if OpenELB 0.5 allocated the address in `spec.loadBalancerIP`, against an annotation. The reason
+    /// `ConflictingRequests` shows that too, unless another problem takes precedence.
+    pub is_by_older_rule: bool,
 }
 
 impl Marks {
@@ -69,6 +73,7 @@ impl Marks {
             (self.is_unserved, UNSERVED),
             (self.is_without_eip, WITHOUT_EIP),
             (self.is_restored, RESTORED),
+            (self.is_by_older_rule, OLDER_RULE),
             (!restrictions.is_empty(), restrictions),
         ];
         let fields: Vec<&str> = all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, field)| field).collect();
@@ -82,7 +87,8 @@ impl Marks {
         let is_unserved = take_field(&mut fields, UNSERVED);
         let is_without_eip = take_field(&mut fields, WITHOUT_EIP);
         let is_restored = take_field(&mut fields, RESTORED);
-        (Self { is_hidden, is_unannounced, is_unserved, is_without_eip, is_restored }, fields)
+        let is_by_older_rule = take_field(&mut fields, OLDER_RULE);
+        (Self { is_hidden, is_unannounced, is_unserved, is_without_eip, is_restored, is_by_older_rule }, fields)
     }
 }
 

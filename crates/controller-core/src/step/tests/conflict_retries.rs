@@ -330,3 +330,14 @@ fn host_with_a_whole_prefix_causes_few_writes_and_other_eips_still_allocate() {
     site.run(1);
     assert_eq!(site.addresses("n/other"), ips(&["10.9.0.1"]));
 }
+
+#[test]
+fn conflict_during_the_wait_for_eips_causes_no_pause() {
+    let mut site = Site::new("10.0.0.1-10.0.0.9", &[service("n/a")], |address| address == ip("10.0.0.1"));
+    settle(&mut site.snapshot, &mut site.memory, seconds(0));
+
+    site.add_eip(eip("b", "10.1.0.1").default_eip());
+    site.run(10);
+
+    assert_eq!(site.addresses("n/a"), ips(&["10.0.0.5"]));
+}

@@ -22,26 +22,54 @@ fn held(cluster: &Snapshot) -> Vec<std::net::IpAddr> {
 #[test]
 fn order_of_the_eips_in_a_file_does_not_matter() {
     let private = || eip("private", PRIVATE).for_namespace("n");
+    let edited = |eip: Eip| eip.with(|e| e.generation += 1);
     let sharer = service("n/a").foreign_key("k").ports(&[443]).eip("public");
+    let last_resort = eip("spare", "10.8.0.1").for_namespace("n").with(|e| e.priority = 9);
+    let full = || eip("lan", "").default_eip();
 
-    for (name, first, second) in [
-        ("plain, then bound", public(), private()),
-        ("default, then bound", public().default_eip(), private()),
-        ("plain, then default", public(), eip("private", PRIVATE).default_eip()),
-        ("bound, then plain", private(), public()),
+    for (name, existing, first, second) in [
+        ("plain, then bound", vec![], public(), private()),
+        ("default, then bound", vec![], public().default_eip(), private()),
+        ("plain, then default", vec![], public(), eip("private", PRIVATE).default_eip()),
+        ("bound, then plain", vec![], private(), public()),
+        ("bound, then preferred", vec![], last_resort, private()),
+        ("enabled, then bound", vec![public().with(|e| e.disabled = true)], edited(public()), private()),
+        ("expanded, then bound", vec![eip("public", "fd00::1")], edited(public()), private()),
+        ("made a default, then bound", vec![full(), public()], public().default_eip(), private()),
     ] {
-        let mut cluster = snapshot(&[], &[sharer.clone(), service("n/s").foreign_key("k")]);
+        let mut cluster = snapshot(&existing, &[sharer.clone(), service("n/s").foreign_key("k")]);
         let mut memory = memory();
         settle(&mut cluster, &mut memory, seconds(0));
 
         add(&mut cluster, first);
         settle(&mut cluster, &mut memory, seconds(10));
+        settle(&mut cluster, &mut memory, Timestamp::from_millis(11_999));
         add(&mut cluster, second);
         settle(&mut cluster, &mut memory, Timestamp::from_millis(11_999));
         settle(&mut cluster, &mut memory, seconds(14));
 
         assert_eq!(held(&cluster), ips(&[PRIVATE]), "{name}");
     }
+}
+
+#[test]
+fn two_tools_that_fight_over_an_eip_delay_an_address_by_ten_seconds() {
+    let mut cluster = snapshot(&[public()], &[]);
+    let mut memory = memory();
+    settle(&mut cluster, &mut memory, seconds(0));
+
+    let mut served_at = Vec::new();
+    for at in 1..=25 {
+        add(&mut cluster, public().with(|e| e.generation = 1 + at));
+        if [1, 13].contains(&at) {
+            let new = service(&format!("n/s{at}"));
+            cluster.services.insert(new.id.clone(), new.into());
+        }
+        let steps = settle(&mut cluster, &mut memory, seconds(at.cast_unsigned()));
+        served_at.extend(steps.iter().any(|step| !service_patches(step).is_empty()).then_some(at));
+    }
+
+    assert_eq!(served_at, [11, 22]);
 }
 
 #[test]
@@ -67,11 +95,11 @@ fn wait_for_the_newest_eip_rules_out_later_steps_writes_nothing_and_ends_by_itse
 }
 
 #[test]
-fn only_the_choice_of_a_default_or_plain_eip_waits() {
+fn requests_reservations_and_restores_do_not_wait() {
     let new = || service("n/s");
     let restored = || new().with(|s| s.past.record = record(&[PUBLIC]));
     let sharer = || service("n/a").key("k").ports(&[443]).requested(&[PUBLIC]);
-    let rows: [(&str, Eip, Vec<Service>); 8] = [
+    let rows: [(&str, Eip, Vec<Service>); 7] = [
         ("named", public(), vec![new().eip("public")]),
         ("requested", public(), vec![new().requested(&[PUBLIC])]),
         ("one family requested", public(), vec![new().dual(FamilyPolicy::RequireDualStack).requested(&[PUBLIC])]),
@@ -79,7 +107,6 @@ fn only_the_choice_of_a_default_or_plain_eip_waits() {
         ("reserved", public().reserve(PUBLIC, for_service("n/s")), vec![new()]),
         ("restored", public(), vec![restored()]),
         ("restored and shared", public(), vec![sharer(), restored().foreign_key("k")]),
-        ("bound", public().for_namespace("n"), vec![new()]),
     ];
 
     for (name, eip, services) in rows {

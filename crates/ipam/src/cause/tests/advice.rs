@@ -39,6 +39,7 @@ advice! {
         QuotaExceeded => eips::quota,
         WrongFamily => eips::wrong_family,
         SecondFamilyMissing => eips::second_family,
+        SecondFamilyRuledOut => eips::second_family_ruled_out,
         FamilyClosed => requests::family_closed,
         RangesOnlyInAnnotation => requests::ranges_in_annotation,
         RequestUnreadable => requests::unreadable,

@@ -173,3 +173,57 @@ fn ranges_only_in_the_annotation_prevent_each_new_address_and_take_none_away() {
         assert_eq!(reasons(&plan, "n/s").contains(&"RangesOnlyInAnnotation"), want.is_empty(), "{way}");
     }
 }
+
+#[test]
+fn default_and_plain_eips_give_the_second_family_only_beside_an_address_of_their_step() {
+    const PUBLIC: &str = "fd00:9::1";
+    let plain_v4 = || eip("private", V4);
+    let private = || plain_v4().for_namespace("n");
+    let unselecting = || plain_v4().for_namespace("m").with(|e| e.enforce_selectors = Some(false));
+    let on_request = || private().with(|e| e.auto_assign = false);
+    let disabled = || private().with(|e| e.disabled = true);
+    let new = || service("n/s").dual(PreferDualStack);
+    let running = || new().holds(&[V4]).with(|s| s.past.record = record(&[V4]));
+    let restored = || new().with(|s| s.past.record = record(&[V4]));
+    let holder = || service("m/first").holds(&[V4]).key("k").ports(&[443]);
+
+    // The last value says whether the Service gets the public address from a default Eip, and from a plain one.
+    for (name, eips, services, want) in [
+        ("its Eip is gone", vec![], vec![running()], [false; 2]),
+        ("its Eip is disabled", vec![disabled()], vec![running()], [false; 2]),
+        ("its Eip no longer selects it", vec![unselecting()], vec![running()], [false; 2]),
+        ("its Eip serves on request", vec![on_request()], vec![running()], [false; 2]),
+        ("its Eip is plain", vec![plain_v4()], vec![running()], [false, true]),
+        ("its Eip is a default", vec![plain_v4().default_eip()], vec![running()], [true, false]),
+        ("restored before its Eip", vec![], vec![restored()], [false; 2]),
+        ("restored, and its Eip is disabled", vec![disabled()], vec![restored()], [false; 2]),
+        ("restored in this plan", vec![unselecting()], vec![restored()], [false; 2]),
+        ("its recorded address is taken", vec![unselecting()], vec![holder(), restored()], [true; 2]),
+        ("request outside every Eip", vec![], vec![new().requested(&[V4])], [false; 2]),
+        ("request, and its Eip is gone", vec![], vec![running().requested(&[V4])], [false; 2]),
+        ("request to an Eip of others", vec![unselecting()], vec![new().requested(&[V4])], [false; 2]),
+        ("request to an Eip on request", vec![on_request()], vec![new().requested(&[V4])], [true; 2]),
+        ("request to a plain Eip", vec![plain_v4()], vec![new().requested(&[V4])], [true; 2]),
+        ("refused request", vec![unselecting()], vec![holder(), new().requested(&[V4])], [true; 2]),
+        ("reservation", vec![on_request().reserve(V4, for_service("n/s"))], vec![new()], [true; 2]),
+        ("reservation among others", vec![unselecting().reserve(V4, for_service("n/s"))], vec![new()], [false; 2]),
+        ("externalIPs", vec![on_request()], vec![new().with(|s| s.external_ips = ips(&[V4]))], [true; 2]),
+        ("ironlb's key", vec![on_request()], vec![holder(), new().key("k")], [true; 2]),
+        ("ironlb's key among others", vec![unselecting()], vec![holder(), new().key("k")], [false; 2]),
+        ("another project's key", vec![on_request()], vec![running().foreign_key("k")], [false; 2]),
+    ] {
+        for (is_default, want) in [true, false].into_iter().zip(want) {
+            for is_v6_first in [false, true] {
+                let eips = [eips.clone(), vec![eip("public", PUBLIC).with(|e| e.is_default = is_default)]].concat();
+                let mut services = services.clone();
+                if is_v6_first {
+                    services.last_mut().unwrap().families = [IpFamily::V6, IpFamily::V4].into();
+                }
+
+                let got = vips(&planned(&snapshot(&eips, &services)), "n/s");
+
+                assert_eq!(got.contains(&ip(PUBLIC)), want, "{name}, default: {is_default}, IPv6 first: {is_v6_first}");
+            }
+        }
+    }
+}

@@ -1,9 +1,8 @@
 //! The first step with a matching Eip decides, whatever the state of its Eips.
 
 use ironlb_model::FamilyPolicy::{PreferDualStack, RequireDualStack};
-use ironlb_model::{Sharing, TrafficPolicy};
+use ironlb_testkit::pools::{any_cluster, first_step};
 use proptest::prelude::*;
-use proptest::sample::select;
 use proptest::test_runner::Config;
 
 use super::*;
@@ -79,97 +78,6 @@ fn service_without_an_address_is_told_which_eip_rules_out_the_others() {
     }
 }
 
-/// The Eip with this number has addresses that no other one has.
-fn any_eip(number: usize) -> impl Strategy<Value = Eip> {
-    let v4 = format!("10.0.{number}.1-10.0.{number}.2");
-    let v6 = format!("fd00:{number}::1-fd00:{number}::2");
-    let addresses = select(vec![format!("{v4}, {v6}"), v4, v6, String::new()]);
-    let selectors: Vec<fn(&mut Eip)> = vec![
-        |_| (),
-        |_| (),
-        |_| (),
-        |e| e.namespaces = ["red".into()].into(),
-        |e| e.namespace_selector = [("team".into(), "blue".into())].into(),
-        |e| e.service_selector = Some(Selector::labels([("tier".into(), "edge".into())].into())),
-        |e| e.service_selector = Some(Selector::never()),
-    ];
-    let states: Vec<fn(&mut Eip)> = vec![
-        |_| (),
-        |_| (),
-        |e| e.disabled = true,
-        |e| e.deleting = true,
-        |e| e.withholds = true,
-        |e| e.auto_assign = false,
-        |e| e.addresses_per_namespace = Some(1),
-        |e| e.sharing = Sharing::Namespace,
-    ];
-    let choices = (prop::bool::weighted(0.3), any::<Option<bool>>(), 0_i64..3);
-    (addresses, select(selectors), select(states), choices).prop_map(
-        move |(addresses, selector, state, (is_default, enforce_selectors, priority))| {
-            Eip { is_default, enforce_selectors, priority, ..eip(&format!("e{number}"), &addresses) }
-                .with(selector)
-                .with(state)
-        },
-    )
-}
-
-fn any_service(number: u16) -> impl Strategy<Value = Service> {
-    let families: Vec<fn(Service) -> Service> =
-        vec![|s| s, |s| s.with(|s| s.families = [IpFamily::V6].into()), |s| s.dual(PreferDualStack), |s| {
-            s.dual(RequireDualStack)
-        }];
-    let keys: Vec<fn(Service) -> Service> = vec![|s| s, |s| s.key("k"), |s| s.foreign_key("k"), |s| s.foreign_key("k")];
-    let requests: Vec<fn(Service) -> Service> =
-        vec![|s| s, |s| s, |s| s, |s| s.eip("e0"), |s| s.requested(&["10.0.1.1"]), |s| s.holds(&["10.0.2.1"])];
-    let place = (select(vec!["red", "blue", "plain"]), select(vec!["edge", "core"]), prop::bool::weighted(0.2));
-    (place, select(families), select(keys), select(requests)).prop_map(
-        move |((namespace, tier, is_local), families, key, request)| {
-            let plain = service(&format!("{namespace}/s{number}")).ports(&[80 + number]);
-            request(key(families(plain))).with(|s| {
-                s.labels = [("tier", tier)].into();
-                s.traffic_policy = if is_local { TrafficPolicy::Local } else { TrafficPolicy::Cluster };
-            })
-        },
-    )
-}
-
-fn any_cluster() -> impl Strategy<Value = Snapshot> {
-    let eips: Vec<_> = (0..4).map(any_eip).collect();
-    let services: Vec<_> = (0..8).map(any_service).collect();
-    (eips, services).prop_map(|(eips, services)| {
-        let mut cluster = snapshot(&eips, &services);
-        let blue = Namespace { name: "blue".into(), labels: [("team", "blue")].into() };
-        cluster.namespaces.insert("blue".into(), blue.into());
-        cluster
-    })
-}
-
-/// The Eips that the order in docs/eip.md gives a Service without a request.
-fn eips_of_first_step<'a>(cluster: &'a Snapshot, service: &Service) -> Vec<&'a Eip> {
-    let namespace = service.id.namespace.as_str();
-    let has_selectors =
-        |eip: &Eip| !eip.namespaces.is_empty() || !eip.namespace_selector.is_empty() || eip.service_selector.is_some();
-    let selects = |eip: &Eip| {
-        (!eip.namespaces.is_empty() && namespace == "red")
-            || (!eip.namespace_selector.is_empty() && namespace == "blue")
-            || eip.service_selector.as_ref().is_some_and(|selector| selector.matches(&service.labels))
-    };
-    let refuses = |eip: &Eip| eip.enforce_selectors == Some(true) && has_selectors(eip) && !selects(eip);
-    let step = |is_in_step: &dyn Fn(&Eip) -> bool| -> Vec<&Eip> {
-        let all = cluster.eips.values().map(AsRef::as_ref);
-        all.filter(|eip| eip.auto_assign && !refuses(eip) && is_in_step(eip)).collect()
-    };
-
-    let (bound, defaults) = (step(&selects), step(&|eip| eip.is_default));
-    if bound.is_empty() && defaults.is_empty() {
-        step(&|eip| !has_selectors(eip))
-    } else if bound.iter().all(|eip| eip.disabled || eip.deleting) {
-        defaults
-    } else {
-        bound
-    }
-}
-
 fn check_first_step_decides(cluster: &Snapshot, plan: &Plan) -> Result<(), String> {
     for entry in &plan.services {
         let service = &entry.service;
@@ -177,7 +85,7 @@ fn check_first_step_decides(cluster: &Snapshot, plan: &Plan) -> Result<(), Strin
         if service.wanted_eip.is_some() || has_own_key {
             continue;
         }
-        let eips = eips_of_first_step(cluster, service);
+        let (_, eips) = first_step(cluster, service);
         for vip in entry.verdict.vips.iter().filter(|vip| vip.is_new && !service.requested.contains(&vip.address)) {
             check(eips.iter().any(|eip| eip.spans(vip.address)), || format!("{} got {}", service.id, vip.address))?;
         }

@@ -37,7 +37,7 @@ pub(super) fn none() -> Vec<Row> {
         row("only Eips for others", cluster(&[spare()], &[s()]))
             .fix("create an Eip with IPv4 addresses", |c| c.create_eip(pool("new", A)), &["10.0.0.1"])
             .fix(NAME, |c| c.name("b"), &["10.0.1.1"]),
-        row("a live IPv4 address", cluster(&[on_request, spare()], &[dual().holds(&["10.0.0.1"])]))
+        row("a live IPv4 address", cluster(&[on_request, spare()], &[dual().requested(&["10.0.0.1"])]))
             .fix("create an Eip with IPv6", |c| c.create_eip(pool("new", "fd00::1")), &["10.0.0.1", "fd00::1"])
             .fix(
                 "name an Eip in annotation ironlb.io/eip (if the Service has an address of the other family, also list",
@@ -289,5 +289,28 @@ pub(super) fn second_family() -> Vec<Row> {
             .fix("free an address by deleting its Services", |c| c.delete("m/x"), &["10.0.0.2", "fd00::1"])
             .loses("10.0.0.1", "deleting")
             .loses("fd00::1", "deleting"),
+    ]
+}
+
+pub(super) fn second_family_ruled_out() -> Vec<Row> {
+    const REQUEST: &str = "to get one anyway, request both addresses in annotation ironlb.io/addresses";
+    let both = ["10.0.0.1", "fd00::1"];
+    let request = |c: &mut Cluster| c.request(&["10.0.0.1", "fd00::1"]);
+    let beside_default = |eip: Eip, change: fn(&mut Cluster)| {
+        let running = cluster(&[eip], &[dual()]);
+        running.then(change).then(|c| c.create_eip(pool("six", "fd00::1").default_eip()))
+    };
+    let private = || pool("a", A).for_namespace("n");
+
+    vec![
+        row("a new default Eip", beside_default(pool("a", A), |_| {})).fix(REQUEST, request, &both).fix(
+            "make Eip a a default Eip too",
+            |c| c.edit_eip("a", |e| e.is_default = true),
+            &both,
+        ),
+        row("on request", beside_default(private(), |c| c.edit_eip("a", |e| e.auto_assign = false)))
+            .fix(REQUEST, request, &both),
+        row("disabled", beside_default(private(), |c| c.edit_eip("a", |e| e.disabled = true)))
+            .fix(REQUEST, request, &both),
     ]
 }

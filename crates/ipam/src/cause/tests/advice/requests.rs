@@ -21,7 +21,7 @@ fn allow(service: &mut Service, ranges: &[&str]) {
 }
 
 pub(super) fn family_closed() -> Vec<Row> {
-    const CLIENTS: &str = "add the ranges of your clients (::1/128 admits none)";
+    const CLIENTS: &str = "add the ranges of your clients";
     const ALL: &str =
         "::/0 to admit all (kube-proxy in IPVS mode before Kubernetes 1.34 needs ::/1 and 8000::/1 instead)";
     const GETS: &[&str] = &["10.0.0.1", "fd00::1"];
