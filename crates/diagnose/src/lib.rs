@@ -56,7 +56,9 @@ pub use failed_nodes::unheard_by;
 pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails, Subject};
 pub use moves::{Moves, moves};
 pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
-pub use service::{ServiceState, incomplete_source_ranges, private_class_advice, service_conditions, service_states};
+pub use service::{
+    ServiceState, incomplete_source_ranges, open_node_ports, private_class_advice, service_conditions, service_states,
+};
 pub use tenant::is_up_to_tenant;
 pub use text::{MAX_NAMED, counted, escaped, named, named_up_to, needs_escape};
 

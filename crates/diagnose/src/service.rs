@@ -69,6 +69,17 @@ pub fn incomplete_source_ranges(service: &Service, is_served: bool) -> Option<St
     Some(format!("spec.loadBalancerSourceRanges has no {family} range, so {effect}; {}", how_to_add_ranges(family)))
 }
 
+/// A warning if the Service has an allowlist, and node ports to which that does not apply.
+#[must_use]
+pub fn open_node_ports(service: &Service) -> Option<&'static str> {
+    let restricts_clients = || service.families.iter().any(|family| !service.admits_all_clients(*family));
+    (service.is_load_balancer && service.has_node_ports && restricts_clients()).then_some(
+        "its node ports bypass loadBalancerSourceRanges, so they admit every client that reaches a node; unless a proxy \
+         uses them, set spec.allocateLoadBalancerNodePorts: false and remove the nodePort of each port, also in the \
+         manifest (docs/services.md#node-ports-bypass-the-allowlist)",
+    )
+}
+
 /// The advice for a Service whose class ironlb must not take, because it would publish a private Service on the LAN.
 #[must_use]
 pub fn private_class_advice(service: &Service) -> Option<&'static str> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_diagnose::{AddressState, check_interface, counted, incomplete_source_ranges, overview};
+use ironlb_diagnose::{AddressState, check_interface, counted, incomplete_source_ranges, open_node_ports, overview};
 use ironlb_ipam::{Overlay, RefusalCause, ServiceVerdict, Verdict, plan};
 use ironlb_model::well_known::annotation;
 use ironlb_model::{
@@ -382,6 +382,13 @@ pub fn wider_exposure(converted: &Converted, rows: &[Row], is_accepted: bool) ->
     let losses = converted.notes.iter().filter(|note| note.widens_exposure).map(ToString::to_string);
     let gains = rows.iter().filter_map(|row| row.gain.clone());
     losses.chain(gains).map(|text| (severity, text)).collect()
+}
+
+/// A warning for each of these Services whose node ports bypass its allowlist, as they do with MetalLB.
+pub fn node_ports(record: &Record, snapshot: &Snapshot) -> Vec<(Severity, String)> {
+    let services = record.0.keys().filter_map(|id| snapshot.services.get(id));
+    let lines = services.filter_map(|service| Some(format!("Service {}: {}", service.id, open_node_ports(service)?)));
+    lines.map(|text| (Severity::Warning, text)).collect()
 }
 
 /// True if the cluster has Eips, and none of them has an address of MetalLB's pools.

@@ -106,7 +106,7 @@ mod tests {
             NftablesRulesStuck NoArpReply \
             NoBgpPeer NoDefaultGateway NoEip NoEndpoints NoFailover NoFreeAddress NoLocalEndpoint NoLongerAdmitted \
             NoLongerSelected NoMatchingEip NoSourceAddress NodeAddressWithIpvs NodeDrained NodeExcluded NodeNotOnSubnet NodeNotReady \
-            NodeNotSelected NodePortsDiffer \
+            NodeNotSelected NodePortsBypassAllowlist NodePortsDiffer \
             NotAnnounced NotServed NotYetAnnounced OOMKilled OnNode OpenElbRunning OptInAnnotation \
             OtherLoadBalancer OtherLoadBalancerFound OtherNodePreferred PasswordSecretUnusable PingsUnanswered PlaintextPassword \
             PodFailoverActive PodFailoverUnavailable PodNotReady PodSecurityViolation PodsOnFailedNodes PortConflict \

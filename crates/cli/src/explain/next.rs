@@ -1,7 +1,7 @@
 //! What the user can do next.
 
 use ironlb_api::names::annotation;
-use ironlb_diagnose::{Explanation, MAX_NAMED, incomplete_source_ranges, private_class_advice};
+use ironlb_diagnose::{Explanation, MAX_NAMED, incomplete_source_ranges, open_node_ports, private_class_advice};
 use ironlb_ipam::NotOurs;
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, IpFamily, Reason, Service, Severity};
@@ -122,15 +122,6 @@ fn shown_address_problem(service: &Service) -> Option<String> {
         return message.split_once("; ").map(|(_, notes)| notes.to_owned());
     }
     Some(format!("{reason}: {message}"))
-}
-
-fn open_node_ports(service: &Service) -> Option<&'static str> {
-    let restricts_clients = service.families.iter().any(|family| !service.admits_all_clients(*family));
-    (restricts_clients && service.has_node_ports).then_some(
-        "its node ports bypass loadBalancerSourceRanges, so they admit every client that reaches a node; if no client \
-         needs them, set spec.allocateLoadBalancerNodePorts: false and remove the nodePort of each port \
-         (docs/services.md#node-ports-bypass-the-allowlist)",
-    )
 }
 
 fn failed_nodes(page: &Page<'_>) -> Option<String> {

@@ -20,6 +20,7 @@ use crate::tone::Tone;
 
 const AS_APPLIED: &str = "as in the cluster";
 
+const NODE_PORTS: &str = "Node ports";
 const WIDER_EXPOSURE: &str = "Wider exposure (review or correct each case, then pass --accept-wider-exposure)";
 
 /// Returns true if the user has nothing to fix.
@@ -95,12 +96,14 @@ async fn check_before(
     screen.line(Tone::Plain, &format!("  {} records the addresses for the check after the migration", path.display()));
 
     let interfaces = check::interfaces(&snapshot, is_installed);
+    let node_ports = check::node_ports(&record, &snapshot);
     let rows = check::before(&record, snapshot);
     let exposure = check::wider_exposure(converted, &rows, args.accept_wider_exposure);
     let sections = [
         ("Applied objects", applied),
         ("Interfaces", interfaces),
         (WIDER_EXPOSURE, exposure),
+        (NODE_PORTS, node_ports),
         ("MetalLB's controller", controller),
     ];
     Ok(show_comparison(&rows, &sections, Phase::Before, screen))
@@ -151,7 +154,7 @@ async fn check_after(
 
     screen.line(Tone::Heading, &format!("After the migration, compared with {}", path.display()));
     let interfaces = check::interfaces(&facts.snapshot, facts.running.controller.is_some());
-    let sections = [("Interfaces", interfaces)];
+    let sections = [("Interfaces", interfaces), (NODE_PORTS, check::node_ports(&record, &facts.snapshot))];
     let is_good = show_comparison(&check::after(&record, &facts.snapshot), &sections, Phase::After, screen);
 
     if let Some(fix) = &stop_controller {

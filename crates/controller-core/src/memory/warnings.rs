@@ -1,4 +1,4 @@
-//! Events for the mistakes in a Service that no condition shows: an ignored annotation, incomplete source ranges, or
+//! Events for the mistakes in a Service that no condition shows: an ignored annotation, an allowlist with a gap, or
 //! a failed attempt to opt in.
 //!
 //! An Event expires, so it is repeated.
@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ironlb_diagnose::incomplete_source_ranges;
+use ironlb_diagnose::{incomplete_source_ranges, open_node_ports};
 use ironlb_ipam::{Plan, ServiceVerdict, how_to_opt_in};
 use ironlb_model::{Event, EventType, Issue, IssueReason, ObjectRef, Reason, ServiceId, Snapshot, Timestamp};
 
@@ -89,7 +89,12 @@ fn warning(entry: &ServiceVerdict, ignored: Option<&Issue>, snapshot: &Snapshot)
     if let Some(message) = incomplete_source_ranges(service, entry.verdict.is_served_alone()) {
         return Some(event(service, EventType::Warning, Reason::SourceRangesIncomplete, message));
     }
-    Some(event(service, EventType::Warning, Reason::FieldIgnored, ignored?.text()))
+    // Node ports may be open on purpose and for good, so their warning must not hide another one.
+    if let Some(issue) = ignored {
+        return Some(event(service, EventType::Warning, Reason::FieldIgnored, issue.text()));
+    }
+    let message = open_node_ports(service)?.to_owned();
+    Some(event(service, EventType::Warning, Reason::NodePortsBypassAllowlist, message))
 }
 
 #[cfg(test)]
@@ -214,6 +219,27 @@ mod tests {
             let is_warning =
                 |action: &_| matches!(action, Action::Emit(e) if e.reason == Reason::SourceRangesIncomplete);
             assert_eq!(actions.filter(|one| is_warning(&one.action)).count(), count, "{addresses:?} {ranges:?}");
+        }
+    }
+
+    #[test]
+    fn node_ports_beside_an_allowlist_get_one_event_and_no_condition() {
+        for (range, has_node_ports, count) in
+            [("192.0.2.0/24", true, 1), ("192.0.2.0/24", false, 0), ("0.0.0.0/0", true, 0)]
+        {
+            let service = service("n/s").with(|s| {
+                s.source_ranges = Some([range.parse().unwrap()].into());
+                s.unrestricted_families =
+                    range.ends_with("/0").then_some(ironlb_model::IpFamily::V4).into_iter().collect();
+                s.has_node_ports = has_node_ports;
+            });
+            let (mut now, mut memory) = (snapshot(&[eip("a", "10.0.0.1")], &[service]), memory());
+
+            let steps = [0, 60].map(|at| settle(&mut now, &mut memory, seconds(at))).concat();
+
+            let events = warnings(&steps).filter(|event| event.reason == Reason::NodePortsBypassAllowlist);
+            assert_eq!(events.count(), count, "{range} {has_node_ports}");
+            assert!(!format!("{:?}", now.services).contains("bypass"));
         }
     }
 

@@ -10,7 +10,7 @@ use ironlb_model::{ConditionStatus, ObjectRef, Part, Pools, Reason, Service, Sev
 
 use crate::failed_nodes::pods_on_failed_nodes;
 use crate::finding::{Findings, Installation};
-use crate::service::{ServiceState, incomplete_source_ranges, private_class_advice, service_states};
+use crate::service::{ServiceState, incomplete_source_ranges, open_node_ports, private_class_advice, service_states};
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
@@ -32,6 +32,9 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         add_conditions(&state, ironlb, found);
 
         let service = &state.service;
+        if open_node_ports(service).is_some() {
+            found.add(Reason::NodePortsBypassAllowlist, ObjectRef::Service(service.id.clone()), "");
+        }
         check_ports(service, snapshot, found);
         check_nodes_of_pods(&state, snapshot, found);
         let mut eips = service.addresses().filter_map(|address| pools.eip_of(address, &service.id));

@@ -125,6 +125,23 @@ fn service_that_its_pool_refuses_is_a_warning_that_hides_no_error() {
 }
 
 #[test]
+fn node_ports_beside_an_allowlist_are_a_warning() {
+    for (has_node_ports, wanted) in [(true, vec![Severity::Warning]), (false, vec![])] {
+        let mut site = snapshot(&[POOL], &[], &[holding("a/x", "192.0.2.7")]);
+        for service in site.services.values_mut().map(Arc::make_mut) {
+            service.source_ranges = Some(["192.0.2.0/24".parse().unwrap()].into());
+            service.families = [ironlb_model::IpFamily::V4].into();
+            service.has_node_ports = has_node_ports;
+        }
+
+        let lines = crate::check::node_ports(&Record::default().renewed(&site, None), &site);
+
+        assert!(lines.iter().all(|(_, text)| text.starts_with("Service a/x: its node ports bypass")));
+        assert_eq!(Vec::from_iter(lines.into_iter().map(|(severity, _)| severity)), wanted);
+    }
+}
+
+#[test]
 fn address_of_a_family_without_source_ranges_fails_the_check() {
     for (range, wanted) in [("2001:db8::/32", "AT RISK: SourceRangesIncomplete"), ("192.0.2.0/24", "same")] {
         let mut site = snapshot(&[POOL], &[], &[holding("a/x", "192.0.2.7")]);

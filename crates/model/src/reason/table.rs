@@ -104,6 +104,11 @@ reasons! {
              admit every client. The message says what happens to an address that it has.",
             "Add the ranges of your clients to `spec.loadBalancerSourceRanges`, for each IP family of the Service.",
             "services.md#networkpolicy-and-loadbalancersourceranges";
+        NodePortsBypassAllowlist: Warning, "The Service has `loadBalancerSourceRanges`, but its node ports admit every \
+             client that reaches a node.",
+            "Unless a proxy uses the node ports, set `spec.allocateLoadBalancerNodePorts: false` and remove the `nodePort` \
+             of each port, also in the manifest.",
+            "services.md#node-ports-bypass-the-allowlist";
         OtherLoadBalancerFound: Warning, "Another load balancer serves Services without a class, so ironlb would not \
              assign addresses to them.",
             "Follow the message so that only one load balancer serves each Service.",

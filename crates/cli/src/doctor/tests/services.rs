@@ -34,12 +34,42 @@ fn problems_of_services_are_found() {
             "Error SourceRangesIncomplete",
         ),
         (allows([vec!["fd00::/64"; 200], vec!["10.0.0.0/8"]].concat()), ""),
+        (
+            json!({"Service web": {"spec": {"loadBalancerSourceRanges": ["10.0.0.0/8"], "ports": [{"port": 80, "nodePort": 30080}]}}}),
+            "Warning NodePortsBypassAllowlist",
+        ),
         (opts_in("ironlb"), "Error InvalidField"),
         (opts_in("IronLB"), "Error NotServed"),
         (opts_in("another"), "Warning ServiceIgnored"),
         (json!({"Service far": {"spec": {"sessionAffinity": "ClientIP"}}}), "Warning AffinityBehindEcmp"),
         (json!({"Service web": {"spec": {"sessionAffinity": "ClientIP"}}}), ""),
     ]);
+}
+
+#[tokio::test]
+async fn address_that_waits_for_an_edit_of_an_eip_is_no_problem() {
+    let pending = || facts(&json!({"Service web": {"status": null}}));
+    let mut without_leader = pending();
+    without_leader.installation.leader = None;
+
+    // The times are in seconds: when the controller writes the address, and how long `doctor` waits.
+    for (first, written_at, waits, is_reported) in [
+        (facts(&json!({})), 0, 0, false),
+        (pending(), 2, 3, false),
+        (pending(), 10, 11, false),
+        (pending(), 60, 11, true),
+        (without_leader, 60, 0, true),
+    ] {
+        let waited = std::cell::Cell::new(0);
+        let read = async |pause: Duration| {
+            waited.set(waited.get() + pause.as_secs());
+            if waited.get() > written_at { facts(&json!({})) } else { pending() }
+        };
+
+        let found = names(&after_eip_wait(first, read).await);
+
+        assert_eq!((waited.get(), found.contains("StatusNotWritten")), (waits, is_reported), "{written_at}");
+    }
 }
 
 #[test]
