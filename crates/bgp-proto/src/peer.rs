@@ -205,7 +205,7 @@ impl Peer {
     }
 
     fn configure(&mut self, mut config: Config) {
-        // Another edit must not repeat a rejected offer, because that would end the session. A configured hold time ends
+        // Another edit must not repeat a rejected offer, because that would end the session. Another hold time ends
         // this state.
         if self.is_offer_rejected {
             self.is_offer_rejected = config.timing.shorter_offer.take().is_some();

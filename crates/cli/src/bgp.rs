@@ -105,8 +105,8 @@ impl<'a> Session<'a> {
     }
 
     fn problem(self, now: Timestamp) -> Option<String> {
-        let problem = self.why_down().or_else(|| self.why_bfd_is_down()).or_else(|| self.recent_end(now));
-        problem.or_else(|| self.current()?.password_error.clone())
+        let problem = self.why_down().or_else(|| self.why_bfd_is_down());
+        problem.or_else(|| self.current()?.password_error.clone()).or_else(|| self.recent_end(now))
     }
 
     /// The number of prefixes that the router got.

@@ -348,7 +348,9 @@ fn first_unmet(conditions: Vec<Condition>, kinds: &[&str]) -> Option<Condition> 
 }
 
 fn peer_problem(snapshot: &Snapshot, peer: &BgpPeer) -> Option<Condition> {
-    first_unmet(peer_conditions(snapshot, peer), &[READY, ESTABLISHED])
+    let conditions = peer_conditions(snapshot, peer);
+    let password = conditions.iter().find(|one| one.kind == Reason::PasswordSecretUnusable).cloned();
+    first_unmet(conditions, &[READY, ESTABLISHED]).or(password)
 }
 
 fn conf_problem(snapshot: &Snapshot, conf: &BgpConf) -> Option<Condition> {

@@ -36,7 +36,7 @@ pub struct VipRoute {
     /// True if this node is drained. Routers then prefer other routes. A plain cordon does not do that, because open
     /// connections do not survive a move to another subnet.
     pub is_drained: bool,
-    /// True if this node has the exclude label, and keeps the route only for a failure of the one better node. Routers
+    /// True if this node has the exclude label, and keeps the route only for a failure of a node without it. Routers
     /// prefer the route of that node.
     pub is_backup: bool,
     /// True if this node cannot reach the endpoints on other nodes, has a broken data path, or has stopped. Routers then
@@ -72,7 +72,7 @@ pub(super) fn select_routes<'v>(
     let mut judge = Judge::bgp(snapshot, view, &candidates);
     let inputs = Inputs::new(snapshot, view, memory, &candidates, sessions, now);
     // By the address of the Eip in memory. Never iterated.
-    let mut facts_by_eip: BTreeMap<(*const Eip, IpFamily), EipFacts> = BTreeMap::new();
+    let mut facts_by_eip: BTreeMap<(*const Eip, IpFamily), EipFacts<'_>> = BTreeMap::new();
 
     let mut selection = Selection::default();
     for vip in vips {
@@ -108,7 +108,7 @@ pub(super) fn select_routes<'v>(
 }
 
 /// Facts that are the same for all vips of one Eip and family.
-struct EipFacts {
+struct EipFacts<'a> {
     /// True if this node has a session in which the vips may be advertised.
     has_session: bool,
     /// For each router to which this node advertises the vips: the other nodes that can advertise the vips to that
@@ -116,9 +116,12 @@ struct EipFacts {
     by_router: Vec<NodeSet>,
     /// The better nodes that can advertise the vips to at least one router.
     better_with_session: NodeSet,
+    /// See [`unlabeled_advertisers`].
+    unlabeled: Vec<&'a NodeName>,
 }
 
 struct Inputs<'a> {
+    snapshot: &'a Snapshot,
     view: &'a LocalView,
     memory: &'a Memory,
     now: Timestamp,
@@ -162,24 +165,28 @@ impl<'a> Inputs<'a> {
             of_rack: nodes_of_own_rack(snapshot, candidates),
             view,
             memory,
+            snapshot,
             now,
             candidates,
             sessions,
         }
     }
 
-    fn eip_facts(&self, eip: &Eip, family: IpFamily) -> EipFacts {
+    fn eip_facts(&self, eip: &Eip, family: IpFamily) -> EipFacts<'a> {
         let Self { view, candidates, .. } = *self;
         let has_session = self.sessions.keys().any(|peer| eip.routes.allows(peer));
         let routers = &self.routers;
 
         let mut better_with_session = routers.nodes_with_session(eip, family, candidates);
         better_with_session.intersect(&self.better);
-        EipFacts { has_session, by_router: routers.nodes_by_router(eip, family, view, candidates), better_with_session }
+        let by_router = routers.nodes_by_router(eip, family, view, candidates);
+        let is_labeled = candidates.own.is_some_and(|own| !candidates.not_excluded.contains(own));
+        let unlabeled = if is_labeled { unlabeled_advertisers(self.snapshot, view, eip) } else { Vec::new() };
+        EipFacts { has_session, by_router, better_with_session, unlabeled }
     }
 
     /// Fails if this node has no session for the vip, or must wait before it advertises the vip.
-    fn check_ready(&self, vip: &Vip<'_>, judgment: &Judgment<'_>, facts: &EipFacts) -> Result<(), WithholdCause> {
+    fn check_ready(&self, vip: &Vip<'_>, judgment: &Judgment<'_>, facts: &EipFacts<'_>) -> Result<(), WithholdCause> {
         if !facts.has_session {
             return Err(WithholdCause::NoBgpPeer { eip: judgment.eip.name.clone() });
         }
@@ -193,7 +200,12 @@ impl<'a> Inputs<'a> {
     }
 
     /// The error is the reason why this node does not advertise the vip.
-    fn route_for(&self, vip: &Vip<'_>, judgment: Judgment<'_>, facts: &EipFacts) -> Result<VipRoute, WithholdCause> {
+    fn route_for(
+        &self,
+        vip: &Vip<'_>,
+        judgment: Judgment<'_>,
+        facts: &EipFacts<'_>,
+    ) -> Result<VipRoute, WithholdCause> {
         let kept_until = match judgment.why_withheld() {
             None => None,
             Some(cause @ WithholdCause::NoLocalEndpoint { .. }) => {
@@ -219,6 +231,8 @@ impl<'a> Inputs<'a> {
         if is_left_to_others && !is_backup {
             withdraw_at = Some(self.end_of_graceful_shutdown(vip.address).ok_or_else(|| self.why_left_to_others(own))?);
         }
+        let has_better_node = nodes.overlap(&facts.better_with_session).is_some();
+        let is_backup = is_backup || (!has_better_node && facts.unlabeled.iter().any(|node| has_pods_for(vip, node)));
         let is_last_resort = candidates.health.lowers_preference(vip)
             || self.lacks_data_path(own, vip, eip, &nodes)
             || (withdraw_at.is_none() && self.has_stopped(own, vip, eip, &nodes));
@@ -229,7 +243,7 @@ impl<'a> Inputs<'a> {
             is_local: vip.holders.any_local(),
             weight: (vip.holders.are_local() && eip.routes.weighted).then(|| weight(view, vip)),
             others: self.other_next_hops(own, &nodes),
-            has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
+            has_better_node,
             is_drained: !candidates.not_drained.contains(own),
             is_backup,
             is_last_resort,
@@ -336,6 +350,27 @@ impl<'a> Inputs<'a> {
         let name = |n: usize| self.candidates.nodes.get(n).map(|candidate| candidate.name.clone());
         best.iter().filter(|n| *n != own).filter_map(name).collect()
     }
+}
+
+/// The nodes without the exclude label that are meant to advertise the vips of an Eip.
+///
+/// Routers may use their routes although no report shows that, for example without a kubelet or while a speaker restarts.
+/// So a labeled node keeps the low preference even then. That costs nothing if routers have no other route.
+fn unlabeled_advertisers<'a>(snapshot: &'a Snapshot, view: &LocalView, eip: &Eip) -> Vec<&'a NodeName> {
+    let peers = snapshot.bgp_peers.values().filter(|peer| eip.routes.allows(&peer.name));
+    let peerings = Vec::from_iter(peers.filter_map(|peer| peer.peering.as_ref()));
+    let nodes = snapshot.speakers.keys().filter_map(|name| snapshot.nodes.get(name));
+    let meant = nodes.filter(|node| eip.selects(node) && peerings.iter().any(|peering| peering.selects(node)));
+    meant
+        .filter(|node| !view.exclude_label.makes_last_resort(node) && node.drain.is_none())
+        .map(|node| &node.name)
+        .collect()
+}
+
+/// True if the vip needs no local pod, or this node has one.
+fn has_pods_for(vip: &Vip<'_>, node: &NodeName) -> bool {
+    let mut endpoints = vip.holders.served.iter().filter_map(|Served { endpoints, .. }| (*endpoints)?.on_nodes());
+    !vip.holders.any_local() || endpoints.any(|all| all.usable_on(node, IpFamily::of(vip.address)))
 }
 
 /// True if some of the `nodes` that can take a vip are `better`, and each router has a session with one of those.

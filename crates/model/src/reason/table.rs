@@ -347,8 +347,8 @@ reasons! {
             "bgp.md#session-affinity";
         PasswordSecretUnusable: Warning, "The speakers can no longer read the password of a BgpPeer, and use the last one \
              that they read. A speaker that restarts loses its session, so a rollout waits.",
-            "Restore the Secret and the key that `spec.passwordSecretRef` names, with the password that the router has. \
-             The chart value `speaker.passwordSecrets` must list the Secret. Until then, do not delete speaker pods or \
+            "Make sure that the Secret and the key in `spec.passwordSecretRef` exist and have the router's password, and \
+             that the chart value `speaker.passwordSecrets` lists the Secret. Until then, do not delete speaker pods or \
              reboot nodes.",
             "bgp.md#passwords";
         PlaintextPassword: Warning, "Anyone who can read the BgpPeer can read its password.",

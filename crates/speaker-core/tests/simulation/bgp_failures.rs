@@ -242,6 +242,28 @@ fn maintenance_of_a_node_causes_no_outage() {
     }
 }
 
+/// Without connection draining, each change of the next hops resets open connections.
+#[test]
+fn labeled_nodes_get_no_traffic_while_the_router_has_the_route_of_the_only_worker() {
+    let rows = [
+        ("no kubelet", vec![(Fault::Kubelet(3, false), SETTLED)]),
+        ("no API server", vec![(Fault::ApiServer(3, false), SETTLED)]),
+        ("its speaker is deleted", vec![(Fault::Terminate(3), 3000), (Fault::Start(3), 40_000)]),
+        ("its speaker is killed", vec![(Fault::Kill(3), 3000), (Fault::Start(3), 40_000)]),
+    ];
+
+    for (name, faults) in rows {
+        let mut cluster = Case { shape: ONE_WORKER, detection_time: 30_000, node: 3 }.start();
+        for (fault, millis) in faults {
+            cluster.fault(fault);
+            for _ in 0..millis / STEP {
+                cluster.run(STEP);
+                assert_eq!(next_hops(&cluster, vip(0)), [3], "{name}, at {} ms", cluster.millis());
+            }
+        }
+    }
+}
+
 #[test]
 fn stopped_worker_keeps_the_preference_of_its_routes_unless_another_node_advertises_them() {
     struct Row {

@@ -90,7 +90,7 @@ fn with_graceful_restart(mut site: Snapshot) -> Snapshot {
 #[test]
 fn a_worse_node_steps_in_only_after_the_restart_time_of_an_edit() {
     // The AS numbers that the route adds. An excluded node has a backup route.
-    for (cordoned, excluded, meanwhile) in [(true, false, None), (false, true, Some(3))] {
+    for (cordoned, excluded, wanted) in [(true, false, [None, None, Some(0)]), (false, true, [Some(3); 3])] {
         let (mut site, mut memory) = (with_graceful_restart(bgp_site(2, 1)), Memory::default());
         edit_node(&mut site, 0, |node| (node.cordoned, node.excluded) = (cordoned, excluded));
         let other = &mut Arc::make_mut(site.speakers.get_mut(&node_name(1)).unwrap()).bgp;
@@ -99,7 +99,7 @@ fn a_worse_node_steps_in_only_after_the_restart_time_of_an_edit() {
             let plan = decide_for(&site, &view(0, 2), &mut memory, at(now)).bgp;
             plan.routes("leaf1", None, &site.nodes, &node_name(0)).values().next().map(|route| route.as_path.len())
         });
-        assert_eq!(prepended, [meanwhile, meanwhile, Some(0)]);
+        assert_eq!(prepended, wanted);
     }
 }
 
