@@ -3,6 +3,9 @@ apiVersion: network.kubesphere.io/v1alpha2
 kind: Eip
 metadata:
   name: private
+  annotations:
+    # This rules out your other pools without selectors.
+    eip.openelb.kubesphere.io/is-default-eip: "true"
 spec:
   address: 192.168.0.41-192.168.0.50
   protocol: layer2

@@ -333,7 +333,7 @@ mod tests {
         let route = crate::bgp::VipRoute {
             is_drained: false,
             is_backup: false,
-            is_last_resort: false,
+            last_resort: None,
             eip: site.eips.values().next().unwrap().clone(),
             service: site.services.keys().next().unwrap().clone(),
             is_local: false,

@@ -1,6 +1,6 @@
 //! Encodes the attributes of a route for one session (RFC 4271 §5).
 
-use ironlb_model::{Asn, IpFamily, NextHop, RouteAttributes, is_next_hop};
+use ironlb_model::{Asn, IpFamily, NextHop, RouteAttributes, SentAttributes, is_next_hop};
 
 use crate::codec::attribute::{AttributeWriter, EncodedAttributes, WireNextHop, two_octets};
 use crate::{Negotiated, OwnAddresses};
@@ -64,6 +64,7 @@ pub(crate) fn encode_attributes(
         large_communities,
         ext_communities,
         link_bandwidth: bandwidth,
+        lowered_because: _,
     } = attributes;
     let session = export.session;
     let next_hop = choose_next_hop(*wanted_next_hop, family, export)?;
@@ -84,11 +85,11 @@ pub(crate) fn encode_attributes(
     //= https://www.rfc-editor.org/rfc/rfc4271#section-5.1.5
     //# A BGP speaker MUST NOT include this attribute in UPDATE messages it
     //# sends to external peers
-    if session.is_internal() {
+    if let Some(preference) = local_pref_to_send(*local_pref, session) {
         //= https://www.rfc-editor.org/rfc/rfc4271#section-5.1.5
         //# LOCAL_PREF is a well-known attribute that SHALL be included in all UPDATE
         //# messages that a given BGP speaker sends to other internal peers.
-        writer.put_local_pref(local_pref.unwrap_or(DEFAULT_LOCAL_PREF));
+        writer.put_local_pref(preference);
     }
 
     writer.put_communities(communities.iter().copied());
@@ -112,6 +113,34 @@ pub(crate) fn encode_attributes(
     writer.put_large_communities(large_communities.iter().copied());
 
     Ok(EncodedAttributes { next_hop, attributes: writer.finish() })
+}
+
+/// What [`encode_attributes`] has encoded, for users.
+pub(crate) fn describe(
+    attributes: &RouteAttributes,
+    encoded: &EncodedAttributes,
+    session: &Negotiated,
+) -> SentAttributes {
+    let (next_hop, link_local_next_hop) = match encoded.next_hop {
+        WireNextHop::V4(address) => (address.into(), None),
+        WireNextHop::V6(address, link_local) => (address.into(), link_local.map(Into::into)),
+    };
+    let RouteAttributes { communities, large_communities, ext_communities, .. } = attributes;
+    SentAttributes {
+        next_hop,
+        link_local_next_hop,
+        as_path: path_to_send(&attributes.as_path, session).into_iter().map(Asn::get).collect(),
+        local_pref: local_pref_to_send(attributes.local_pref, session),
+        med: attributes.med,
+        communities: communities.iter().map(|value| format!("{}:{}", value >> 16, value & 0xFFFF)).collect(),
+        large_communities: large_communities.iter().map(|[global, a, b]| format!("{global}:{a}:{b}")).collect(),
+        extended_communities: ext_communities.iter().map(|one| format!("{:#018x}", u64::from_be_bytes(*one))).collect(),
+        link_bandwidth: attributes.link_bandwidth,
+    }
+}
+
+fn local_pref_to_send(local_pref: Option<u32>, session: &Negotiated) -> Option<u32> {
+    session.is_internal().then(|| local_pref.unwrap_or(DEFAULT_LOCAL_PREF))
 }
 
 fn path_to_send(as_path: &[Asn], session: &Negotiated) -> Vec<Asn> {

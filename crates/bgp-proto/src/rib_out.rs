@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use ironlb_model::{IpFamily, RouteAttributes, RouteKey, Routes};
+use ironlb_model::{IpFamily, RouteAttributes, RouteKey, Routes, SentRoute};
 
 use crate::codec::attribute::EncodedAttributes;
 use crate::codec::iana::afi_safi;
 use crate::codec::{MAX_MESSAGE_LEN, RefreshKind, RouteRefresh, pack};
-use crate::export::{Export, encode_attributes};
+use crate::export::{Export, describe, encode_attributes};
 use crate::{Negotiated, OwnAddresses, Withheld};
 
 /// The number of an [`EncodedAttributes`] in [`Sets`].
@@ -113,12 +113,13 @@ impl Session {
 #[derive(Debug, Clone, Default)]
 struct Sets {
     by_attributes: BTreeMap<(IpFamily, Arc<EncodedAttributes>), AttributesId>,
-    by_id: BTreeMap<AttributesId, (IpFamily, Arc<EncodedAttributes>)>,
+    /// The last value is the one that was encoded.
+    by_id: BTreeMap<AttributesId, (IpFamily, Arc<EncodedAttributes>, Arc<RouteAttributes>)>,
     last: u32,
 }
 
 impl Sets {
-    fn intern(&mut self, family: IpFamily, encoded: EncodedAttributes) -> AttributesId {
+    fn intern(&mut self, family: IpFamily, encoded: EncodedAttributes, source: &Arc<RouteAttributes>) -> AttributesId {
         let key = (family, Arc::new(encoded));
         if let Some(known) = self.by_attributes.get(&key) {
             return *known;
@@ -128,7 +129,7 @@ impl Sets {
         self.last = self.last.saturating_add(1);
         let id = AttributesId(NonZeroU32::new(self.last).unwrap_or(NonZeroU32::MAX));
         self.by_attributes.insert(key.clone(), id);
-        self.by_id.insert(id, key);
+        self.by_id.insert(id, (family, key.1, Arc::clone(source)));
         id
     }
 
@@ -153,7 +154,7 @@ impl EncodingCache {
     ) -> Result<AttributesId, Withheld> {
         *self.0.entry((family, Arc::as_ptr(attributes))).or_insert_with(|| {
             let encoded = session.encode(attributes, family)?;
-            Ok(sets.intern(family, encoded))
+            Ok(sets.intern(family, encoded, attributes))
         })
     }
 }
@@ -266,6 +267,33 @@ impl RibOut {
         let mut prefixes: Vec<_> = known.map(|(key, _)| key.prefix).collect();
         prefixes.dedup();
         prefixes.len()
+    }
+
+    /// The routes that were advertised to the peer and not withdrawn. `None` without a session.
+    #[must_use]
+    pub fn sent(&self) -> Option<Vec<SentRoute>> {
+        let session = self.session.as_ref()?;
+        let mut described = BTreeMap::new();
+        let routes = self.entries.iter().filter_map(|(key, entry)| {
+            let id = match entry.held {
+                Held::Nothing => return None,
+                Held::Attributes(id) => id,
+                Held::Unknown => entry.wanted?,
+            };
+            let (_, encoded, source) = self.sets.by_id.get(&id)?;
+            let attributes =
+                described.entry(id).or_insert_with(|| Arc::new(describe(source, encoded, &session.negotiated)));
+            // Different causes can have one encoding, so the desired route knows better than `source`.
+            let current = self.desired.get(key).filter(|_| entry.wanted == Some(id)).unwrap_or(source);
+            let lowered_because = current.lowered_because.map(Into::into);
+            Some(SentRoute {
+                prefix: key.prefix,
+                path_id: key.path_id,
+                attributes: Arc::clone(attributes),
+                lowered_because,
+            })
+        });
+        Some(routes.collect())
     }
 
     /// The number of desired routes that this session cannot carry, by reason.
@@ -410,7 +438,7 @@ impl RibOut {
         let session = self.session.as_ref()?;
         let mut pending = self.announce.first_entry()?;
         let id = *pending.key();
-        let (family, encoded) = self.sets.by_id.get(&id)?;
+        let (family, encoded, _) = self.sets.by_id.get(&id)?;
         let add_path = session.has_add_path(*family);
         let (message, taken) = pack::announce(*family, encoded, pending.get().iter().copied(), add_path, limit)?;
 

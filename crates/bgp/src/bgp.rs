@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
+use ironlb_bgp_proto::State;
 use ironlb_host::essential_task;
-use ironlb_model::Routes;
+use ironlb_model::{Routes, SentRoute};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::status::SharedStatus;
@@ -47,6 +48,15 @@ impl Bgp {
     #[must_use]
     pub fn status(&self) -> Arc<Status> {
         self.shared.read()
+    }
+
+    /// The routes that this session has sent and not withdrawn. `None` if it is not established.
+    pub async fn sent(&self, session: &str) -> Option<Vec<SentRoute>> {
+        // A task that waits for its start answers no query.
+        self.status().sessions.get(session).filter(|status| status.state == State::Established)?;
+        let (query, answer) = oneshot::channel();
+        self.send(SupervisorCommand::Sent(session.to_owned(), query));
+        answer.await.ok()
     }
 
     #[must_use]

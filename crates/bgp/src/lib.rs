@@ -7,7 +7,8 @@
 //! - sets the transport options: TCP MD5, TTL and GTSM, source address, DSCP;
 //! - finds this node's addresses on the connection, and the router of an unnumbered link;
 //! - runs BFD for the sessions that use it ([`bfd`]);
-//! - reports the state of each session, and why a session is not up ([`Bgp::status`]).
+//! - reports the state of each session, and why a session is not up ([`Bgp::status`]);
+//! - lists the routes that a session has sent ([`Bgp::sent`]).
 //!
 //! The crate contains no protocol rules and does not decide which sessions and routes exist. It knows nothing of
 //! Kubernetes, and it changes no table of the kernel.

@@ -13,9 +13,9 @@ use std::task::Poll;
 
 use ironlb_bgp_proto::{BfdState, Config, ConnectionId, Input, Negotiated, Output, OwnAddresses, Peer, Stop};
 use ironlb_host::clock::{now, sleep_until};
-use ironlb_model::{Neighbor, Routes, seeded_fnv};
+use ironlb_model::{Neighbor, Routes, SentRoute, seeded_fnv};
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
 use self::report::Report;
@@ -47,11 +47,15 @@ pub(crate) struct Wanted {
     pub(crate) is_removed: bool,
 }
 
+/// A request for the routes that a session has sent. It is dropped if the session is not established.
+pub(crate) type SentQuery = oneshot::Sender<Vec<SentRoute>>;
+
 #[derive(Debug)]
 pub(crate) struct SessionInputs {
     pub(crate) wanted: watch::Receiver<Wanted>,
     pub(crate) incoming: mpsc::Receiver<TcpStream>,
     pub(crate) addresses: watch::Receiver<u64>,
+    pub(crate) queries: mpsc::UnboundedReceiver<SentQuery>,
 }
 
 #[derive(Debug, Clone)]
@@ -533,6 +537,9 @@ impl Task {
                     return Wakeup::JobEnded(result);
                 },
                 Some(_) = self.closing.join_next() => {}
+                Some(query) = inputs.queries.recv() => if let Some(routes) = self.peer.rib_out().sent() {
+                    let _ = query.send(routes);
+                },
                 Ok(()) = inputs.addresses.changed() => return Wakeup::AddressesChanged,
                 () = ready(&self.connections, with_routes) => return Wakeup::Ready,
                 () = sleep_until(due) => return Wakeup::Due,

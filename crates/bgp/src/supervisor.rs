@@ -20,7 +20,7 @@ use tracing::{error, info, warn};
 
 use self::bfd_sessions::BfdSessions;
 use self::listeners::Listeners;
-use crate::session::{self, INCOMING, SessionInputs, SessionOutputs, Wanted, seed_of};
+use crate::session::{self, INCOMING, SentQuery, SessionInputs, SessionOutputs, Wanted, seed_of};
 use crate::status::{SessionStatus, SharedStatus, Status};
 use crate::{Leave, Session, Setup, bfd, neighbor};
 
@@ -42,6 +42,7 @@ const BFD_END_DELAY: Duration = Duration::from_secs(2);
 pub(crate) enum SupervisorCommand {
     Configure(Setup),
     Advertise(String, Arc<Routes>),
+    Sent(String, SentQuery),
     Leave(Leave, oneshot::Sender<()>),
 }
 
@@ -50,6 +51,7 @@ struct Running {
     task: Id,
     wanted: watch::Sender<Wanted>,
     incoming: mpsc::Sender<TcpStream>,
+    queries: mpsc::UnboundedSender<SentQuery>,
     /// The router of an unnumbered session.
     found: Option<SocketAddr>,
 }
@@ -118,6 +120,11 @@ async fn run(
             command = commands.recv() => match command {
                 Some(SupervisorCommand::Configure(setup)) => supervisor.configure(setup),
                 Some(SupervisorCommand::Advertise(session, routes)) => supervisor.advertise(session, routes),
+                Some(SupervisorCommand::Sent(session, query)) => {
+                    if let Some(running) = supervisor.running.get(&session) {
+                        let _ = running.queries.send(query);
+                    }
+                }
                 Some(SupervisorCommand::Leave(how, done)) => {
                     supervisor.leave(how).await;
                     return Some(done);
@@ -232,8 +239,10 @@ impl Supervisor {
         let first = Wanted { setup, routes: self.routes.get(name).cloned(), bfd: None, stop: None, is_removed: false };
         let (wanted, receiver) = watch::channel(first);
         let (incoming, incoming_receiver) = mpsc::channel(INCOMING);
+        let (queries, query_receiver) = mpsc::unbounded_channel();
+        let addresses = self.addresses.clone();
         let mut inputs =
-            SessionInputs { wanted: receiver, incoming: incoming_receiver, addresses: self.addresses.clone() };
+            SessionInputs { wanted: receiver, incoming: incoming_receiver, addresses, queries: query_receiver };
 
         let seed = seed_of(name, self.seed);
         let outputs = self.outputs.clone();
@@ -247,7 +256,7 @@ impl Supervisor {
             session::run(session_name, seed, restarted, inputs, outputs).await;
         });
 
-        let running = Running { task: task.id(), wanted, incoming, found: None };
+        let running = Running { task: task.id(), wanted, incoming, queries, found: None };
         self.running.insert(name.to_owned(), running);
         self.shared.update(|status| {
             let first = status.first_of(name, now());

@@ -1,5 +1,9 @@
 //! `ironlb bgp`: the BGP sessions as the speakers report them, one line for each node and peer.
 
+pub(crate) mod routes;
+
+use std::process::ExitCode;
+
 use anyhow::anyhow;
 use ironlb_api::{SpeakerSession, SpeakerStatus};
 use ironlb_k8s::read_once::{SpeakerStatuses, speaker_statuses};
@@ -9,6 +13,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cluster::Connection;
+use crate::docs::help_footer;
 use crate::output::{Output, Screen};
 use crate::table::Table;
 use crate::tone::Tone;
@@ -22,15 +27,31 @@ const UNKNOWN: &str = "UNKNOWN";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+
     /// The output format.
-    #[arg(long, short, value_enum, default_value = "text")]
+    #[arg(long, short, global = true, value_enum, default_value = "text")]
     output: Output,
 
     #[command(flatten)]
     connection: Connection,
 }
 
-pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// List the routes that each session has sent. The exit code is 3 if a speaker has not answered.
+    #[command(after_help = help_footer(
+        &["bgp routes", "bgp routes 192.0.2.10", "bgp routes --node n1 --peer leaf1 -o json"],
+        "command-line.md#bgp-routes",
+    ))]
+    Routes(routes::Filter),
+}
+
+pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
+    if let Some(Command::Routes(filter)) = &args.command {
+        return routes::run(filter, args.output, &args.connection).await;
+    }
     let clients = args.connection.connect().await?;
     let running = args.connection.settings(&clients.ordinary).await;
     let statuses = speaker_statuses(&clients.ordinary, &running.trusted().own).await;
@@ -39,7 +60,8 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         eprintln!("{doubt}");
     }
     let now = Timestamp::now();
-    Ok(args.output.print(|| text(&statuses, now), || json(&statuses, now))?)
+    args.output.print(|| text(&statuses, now), || json(&statuses, now))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// A session of one node with one BgpPeer.

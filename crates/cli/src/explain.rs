@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use anyhow::{Context, bail};
 use ironlb_diagnose::{Explanation, explain_with, explain_without_searches};
 use ironlb_ipam::NotOurs;
-use ironlb_k8s::read_once::{EndpointsOf, leader, read_cluster, read_speaker_set};
+use ironlb_k8s::read_once::{EndpointsOf, leader, read_bgp_if_allowed, read_cluster, read_speaker_set, target_ports};
 use ironlb_model::{Condition, ExcludeLabel, Leader, Missing, Part, Pools, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running, Unreachable};
@@ -22,8 +22,8 @@ use crate::output::{Output, Screen};
     "The Service's namespace. Defaults to the namespace of the kubeconfig context, or to all namespaces for an address"
 )))]
 pub(crate) struct Args {
-    /// A Service, as shop/web or svc/web, or an IP address. Or the type (service, svc or address) before a name.
-    #[arg(value_name = "NAMESPACE/NAME|TYPE[/NAME]|IP")]
+    /// A Service, as web, shop/web or svc/web, or an IP address. Or the type (service, svc or address) before a name.
+    #[arg(value_name = "[NAMESPACE/]NAME|TYPE[/NAME]|IP")]
     kind: String,
 
     /// The Service, as NAME or as NAMESPACE/NAME, or the IP address.
@@ -94,6 +94,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let running = args.connection.settings(client).await;
     let mut view = read_cluster(client, &running.settings, &running.trusted(), endpoints).await;
     Unreachable::check_result(&clients, &view.missing)?;
+    read_bgp_if_allowed(client, &mut view.snapshot).await;
     let mut namespace = args.connection.namespace().map(str::to_owned);
     if let Query::Address(_) = query {
         namespace = args.connection.read_own_services(client, &mut view).await?.or(namespace);
@@ -123,10 +124,11 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     };
 
     let explanations = match services.as_slice() {
-        [id] => vec![
-            explain_with(&view.snapshot, id, exclude_label)
-                .with_context(|| nothing_to_explain(id, &view.snapshot, &missing))?,
-        ],
+        [id] => {
+            let explanation = explain_with(&view.snapshot, id, exclude_label)
+                .with_context(|| nothing_to_explain(id, &view.snapshot, &missing))?;
+            vec![Explanation { target_ports: target_ports(client, id).await, ..explanation }]
+        }
         several => explain_without_searches(&view.snapshot, several, exclude_label),
     };
     let page = |explanation| Page { explanation, running: &running, leader: leader.as_ref(), missing: &missing };
@@ -161,8 +163,10 @@ fn query(args: &Args, default_namespace: &str) -> anyhow::Result<Query> {
             };
             Ok(Query::Address(address.to_canonical()))
         }
-        Some(_) if args.name.is_none() => service_id(args, text, default_namespace).map(Query::Service),
-        _ => bail!("specify what to explain: expected NAMESPACE/NAME, svc/NAME, service NAME, or an IP address"),
+        _ if args.name.is_none() && !["service", "services", "svc", "address"].contains(&text) => {
+            service_id(args, text, default_namespace).map(Query::Service)
+        }
+        _ => bail!("specify what to explain: expected NAME, NAMESPACE/NAME, svc/NAME, service NAME, or an IP address"),
     }
 }
 

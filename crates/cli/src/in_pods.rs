@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
+use anyhow::Context;
 use ironlb_host::runtime;
-use ironlb_telemetry::Endpoint;
+use ironlb_model::SENT_ROUTES_PATH;
+use ironlb_telemetry::{Endpoint, ProbeError};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -27,18 +29,30 @@ pub(crate) enum Command {
         #[arg(long, default_value = ironlb_telemetry::ADMIN_SOCKET)]
         admin_socket: PathBuf,
     },
+    /// Print the routes of this pod's speaker as JSON. `ironlb bgp routes` runs it in each speaker pod.
+    #[command(hide = true)]
+    SentRoutes,
 }
 
 pub(crate) fn run(command: Command) -> anyhow::Result<()> {
     match command {
         // Without a runtime, because a probe runs every few seconds on every node.
         Command::Probe { endpoint, admin_socket } => Ok(ironlb_telemetry::probe(&admin_socket, endpoint)?),
+        Command::SentRoutes => Ok(crate::output::print(&sent_routes()?.context("no speaker runs in this pod")?)?),
         Command::Controller(args) => {
             runtime()?.block_on(async { ironlb_controller::run(args, COMMIT, shutdown_token()?).await })
         }
         Command::Speaker(args) => {
             runtime()?.block_on(async { ironlb_speaker::run(args, COMMIT, shutdown_token()?).await })
         }
+    }
+}
+
+/// The page of the speaker with its routes. `None` outside the pod of a speaker.
+pub(crate) fn sent_routes() -> Result<Option<String>, ProbeError> {
+    match ironlb_telemetry::read_page(ironlb_telemetry::ADMIN_SOCKET.as_ref(), SENT_ROUTES_PATH) {
+        Err(ProbeError::Unreachable { .. }) => Ok(None),
+        page => page,
     }
 }
 

@@ -75,8 +75,8 @@ enum Command {
     /// if a check is inconclusive.
     #[command(after_help = help_footer(&["doctor", "doctor --no-connect -o json"], "command-line.md#doctor"))]
     Doctor(doctor::Args),
-    /// List the BGP sessions, one line for each node and peer.
-    #[command(after_help = help_footer(&["bgp", "bgp -o json"], "command-line.md#bgp"))]
+    /// List the BGP sessions, one line for each node and peer, or the routes that they have sent.
+    #[command(after_help = help_footer(&["bgp", "bgp -o json", "bgp routes"], "command-line.md#bgp"))]
     Bgp(bgp::Args),
     /// Create an archive for a bug report, without secrets.
     #[command(after_help = help_footer(&["report", "report --file report.tar.gz"], "command-line.md#report"))]
@@ -118,7 +118,7 @@ fn run(Cli { command, cluster }: Cli) -> anyhow::Result<ExitCode> {
         Command::Explain(args) => runtime()?.block_on(explain::run(args)),
         Command::Status(args) => return runtime()?.block_on(status::run(args)),
         Command::Doctor(args) => return runtime()?.block_on(doctor::run(args)),
-        Command::Bgp(args) => runtime()?.block_on(bgp::run(args)),
+        Command::Bgp(args) => return runtime()?.block_on(bgp::run(args)),
         Command::Report(args) => runtime()?.block_on(report::run(args)),
         Command::Migrate(command) => return runtime()?.block_on(migrate::run(command)),
         Command::Completion { shell } => {

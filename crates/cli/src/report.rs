@@ -12,6 +12,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::{StreamExt, stream};
 use ironlb_k8s::client::WatchError;
+use ironlb_k8s::read_once::exec::speaker_pods;
 use ironlb_k8s::read_once::{EndpointsOf, POD_LABELS, raw};
 use ironlb_model::ServiceId;
 use ironlb_translate::POLICY_KEY;
@@ -28,6 +29,9 @@ use crate::{COMMIT, bgp, doctor, status};
 
 /// The number of logs that are read at the same time. Chosen: a dead node then delays few others.
 const PARALLEL_LOGS: usize = 8;
+
+/// The report has the routes of this many nodes. Chosen: the others mostly repeat them, and each list can have megabytes.
+const MAX_ROUTE_LISTS: usize = 20;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -140,7 +144,22 @@ async fn read_objects_and_logs(client: &Client, facts: &ClusterFacts) -> Vec<Rea
 
     let logs = stream::iter(logs).map(|log| read_log(client, &namespace, log));
     read.extend(logs.buffered(PARALLEL_LOGS).collect::<Vec<_>>().await);
+    if !facts.snapshot.bgp_peers.is_empty() {
+        read.extend(read_routes(client, &namespace).await);
+    }
     read
+}
+
+/// `None` without the permission, which the controller's pod never has. That does not make its report incomplete.
+async fn read_routes(client: &Client, namespace: &str) -> Option<ReadFile> {
+    let answers = async {
+        bgp::routes::ask(client, namespace, speaker_pods(client, namespace).await?.into_iter().take(MAX_ROUTE_LISTS))
+            .await
+    };
+    match answers.await {
+        Err(WatchError::Refused { code: 403, .. }) => None,
+        answers => Some(("bgp-routes.json".to_owned(), answers.map(|answers| Content::Json(answers.json())))),
+    }
 }
 
 async fn read_policy(client: &Client, namespace: &str, name: &str) -> ReadFile {

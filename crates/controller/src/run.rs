@@ -55,7 +55,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let api = ApiUse::new(&clients, &stores);
     metrics.add(API_METRICS, move || api.clone());
     let liveness = Liveness::default();
-    telemetry.serve(&readiness, &liveness, metrics, &mut tasks, &shutdown)?;
+    telemetry.serve(&readiness, &liveness, metrics, None, &mut tasks, &shutdown)?;
     tasks.spawn(open_when_listed(Arc::clone(&stores), cluster.settings(), gate));
 
     // This task is not in `tasks`, because it ends after all others.

@@ -316,11 +316,23 @@ fn check_shared_subnet(snapshot: &Snapshot, own: &[Prefix], found: &mut Findings
     let shared = snapshot.speakers.values().find_map(|report| subnet_with_direct_replies(report, own));
     let Some(subnet) = shared else { return };
 
-    let mut risks = "an ICMP redirect can tie it to one node, even after that node stops".to_owned();
+    let (reason, subject) = (Reason::BgpClientInNodeSubnet, format!("This machine, in {subnet}"));
+    let redirect = "an ICMP redirect can tie it to one node, even after that node stops";
     if snapshot.eips.values().any(|eip| eip.in_bgp() && eip.gateway_for(subnet.addr()).is_none()) {
-        risks.push_str(", and without spec.gateways a stateful firewall can drop its connections");
+        found.add(
+            reason,
+            subject,
+            format!("{redirect}, and without spec.gateways a stateful firewall can drop its connections"),
+        );
+    } else {
+        // No object shows whether the router sends redirects, so a warning would never end.
+        let fix = "Turn off ICMP redirects on the router, if you have not done so.".to_owned();
+        found.0.push(ObjectFinding {
+            severity: Severity::Info,
+            fix,
+            ..ObjectFinding::new(reason.name(), subject, redirect)
+        });
     }
-    found.add(Reason::BgpClientInNodeSubnet, format!("This machine, in {subnet}"), risks);
 }
 
 /// The subnet that this machine shares with the node, if the machine needs a router for an address that the node

@@ -3,17 +3,19 @@
 //! This file has no rules. The functions that decide also make the explanation, so it always agrees with the
 //! controller.
 
+mod peers;
 mod silent;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ironlb_ipam::{AddressConflict, AddressSearch, Overlay, Plan, Verdict, Vip, plan, trace};
 use ironlb_model::{
-    Condition, Endpoints, ExcludeLabel, InterfaceName, Issue, NodeName, ObjectRef, SelectionRule, Service, ServiceId,
-    Snapshot, Taken, WithheldVip,
+    Condition, Endpoints, ExcludeLabel, InterfaceName, Issue, NodeName, ObjectRef, Port, SelectionRule, Service,
+    ServiceId, Snapshot, Taken, WithheldVip,
 };
 
+pub use self::peers::PeerResult;
 use crate::announcers::Announcers;
 use crate::failed_nodes::pods_on_failed_nodes;
 use crate::failover::why_no_failover;
@@ -39,6 +41,8 @@ pub struct Explanation {
     /// runs.
     pub conditions: Vec<Condition>,
     pub endpoints: Option<Arc<Endpoints>>,
+    /// `targetPort` of each port. No decision needs it, so it is empty until the caller has read it.
+    pub target_ports: BTreeMap<Port, String>,
     /// Names the nodes of the pods, if all of them seem to be down.
     pub pods_on_failed_nodes: Option<String>,
     /// Mistakes in this Service and in the Eips.
@@ -58,6 +62,8 @@ pub struct VipReport {
     pub taken: Vec<(NodeName, Taken)>,
     /// The nodes that advertise the vip in BGP, with the BgpPeers that may have the route.
     pub advertising: Vec<(NodeName, BTreeSet<String>)>,
+    /// What each BgpPeer gets.
+    pub peers: Vec<PeerResult>,
     /// The nodes that report why they do not announce the vip.
     pub withheld: Vec<(NodeName, WithheldVip)>,
     /// The nodes that do not announce the vip and do not report why. The reason comes from the objects.
@@ -135,6 +141,7 @@ fn explanation(
         vips,
         conditions,
         endpoints: snapshot.endpoints.get(id).cloned(),
+        target_ports: BTreeMap::new(),
         pods_on_failed_nodes: pods_on_failed_nodes(snapshot, id),
         issues: snapshot.issues.iter().filter(is_of_interest).cloned().collect(),
         verdict,
@@ -160,6 +167,7 @@ fn vip_report(
         preferred: announcers.causes.eip(vip).map_or_default(|eip| preferred_nodes(snapshot, eip)),
         answering,
         advertising: announcers.advertising(vip),
+        peers: peers::results(snapshot, vip, announcers),
         withheld: announcers.withheld(vip.address),
         conflict: overlay.conflicts.get(&vip.address).cloned(),
         before_reboot: before_reboot(snapshot, vip, announcers, exclude_label),

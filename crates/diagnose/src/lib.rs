@@ -51,7 +51,7 @@ pub use connections::{
 };
 pub use eip::ready::check_interface;
 pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project_eips};
-pub use explain::{Explanation, VipReport, explain, explain_with, explain_without_searches};
+pub use explain::{Explanation, PeerResult, VipReport, explain, explain_with, explain_without_searches};
 pub use failed_nodes::unheard_by;
 pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails, Subject};
 pub use moves::{Moves, moves};

@@ -115,8 +115,9 @@ pub enum RefusalCause {
     SharingNotRequested { address: IpAddr, by: OtherService },
     /// Sharing the requested address would change where the first Service is announced.
     SharingWouldMoveOwner { address: IpAddr, by: OtherService },
-    /// The status has an address that ironlb did not allocate.
-    HeldByOther { service: ServiceId, address: IpAddr, by: Option<OtherLoadBalancer> },
+    /// The status has an address that ironlb did not allocate. `uncovered` are those of its addresses that no Eip would
+    /// serve. It is empty without Eips, because no migration has begun then.
+    HeldByOther { service: ServiceId, address: IpAddr, by: Option<OtherLoadBalancer>, uncovered: Vec<IpAddr> },
     /// Another load balancer serves the Service as well, because the Service has no class. `class` is ironlb's.
     OtherLoadBalancer { other: OtherLoadBalancer, class: String },
     /// These workloads of OpenELB still run in the cluster.

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ironlb_model::{
-    ConflictDetection, EipIndex, EipName, IpFamily, OptIn, Pools, Reason, Service, ServiceId, ShortVec, Snapshot,
+    ConflictDetection, EipIndex, EipName, IpFamily, OptIn, Pools, Reason, Record, Service, ServiceId, ShortVec,
+    Snapshot,
 };
 
 use crate::allocatable::AllocatablePools;
@@ -206,7 +207,15 @@ impl Draft<'_> {
             && let Some(foreign) = service.addresses().next()
         {
             let by = view.snapshot.also_served_by(service).cloned();
-            self.verdict.unmet.push(RefusalCause::HeldByOther { service: service.id.clone(), address: foreign, by });
+            let lacks_eip =
+                |address: &IpAddr| !view.snapshot.eips.is_empty() && !can_adopt(service, *address, view.pools);
+            let uncovered = service.addresses().filter(lacks_eip).take(Record::MAX_ADDRESSES).collect();
+            self.verdict.unmet.push(RefusalCause::HeldByOther {
+                service: service.id.clone(),
+                address: foreign,
+                by,
+                uncovered,
+            });
             return;
         }
 
@@ -452,11 +461,14 @@ pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &
     if service.was_allocated(address) || service.past.marks(address).is_without_eip {
         return true;
     }
-    if snapshot.also_served_by(service).is_some() || pools.user(address).is_some() {
-        return false;
-    }
+    snapshot.also_served_by(service).is_none() && can_adopt(service, address, pools)
+}
 
-    let Some(index) = pools.eip_of(address, &service.id) else { return false };
+/// True if an Eip would serve this address of another load balancer after its removal.
+fn can_adopt(service: &Service, address: IpAddr, pools: &AllocatablePools<'_>) -> bool {
+    let Some(index) = pools.eip_of(address, &service.id).filter(|_| pools.user(address).is_none()) else {
+        return false;
+    };
     let eip = pools.eip(index);
     // The status of an Eip also lists allocated addresses that the spec no longer has.
     eip.pool.contains(address) || !eip.spans(address)

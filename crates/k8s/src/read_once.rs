@@ -1,6 +1,7 @@
 //! Reads the cluster once, with the permissions of the user. Parts may be missing.
 
 mod details;
+pub mod exec;
 pub mod raw;
 
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use futures::StreamExt;
 use http::StatusCode;
 use http::header::DATE;
 use ironlb_model::{
-    Controller, Issue, Leader, Missing, NodeName, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot,
+    Controller, Issue, Leader, Missing, NodeName, OtherLoadBalancer, Part, Port, ServiceId, Settings, Snapshot,
 };
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
@@ -32,7 +33,7 @@ use crate::search::trusted::{TrustedNamespaces, namespaces_with};
 use crate::search::{openelb, other_load_balancers};
 use crate::sync::Signal;
 use crate::watch::Watch;
-use crate::watch::kind::{Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
+use crate::watch::kind::{BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
 use crate::watch::received::ReceivedObject;
 use crate::watch::store::Store;
 
@@ -100,7 +101,7 @@ pub async fn read_cluster(
     snapshot.other_load_balancers.extend(OtherLoadBalancer::service_lb(&snapshot.nodes));
 
     if let EndpointsOf::One(id) = endpoints_of {
-        read_requested(client, id, &mut snapshot, &mut issues, &missing).await;
+        read_requested(client, id, &mut snapshot, &mut issues, &mut missing).await;
     }
     issues.sort_unstable();
     snapshot.issues = issues;
@@ -157,25 +158,42 @@ async fn read_requested(
     id: &ServiceId,
     snapshot: &mut Snapshot,
     issues: &mut Vec<Issue>,
-    missing: &[Missing],
+    missing: &mut [Missing],
 ) {
-    let lacks = |part| missing.iter().any(|missing| missing.part == part);
-    if lacks(Part::Services) {
+    if let Some(services) = missing.iter_mut().find(|missing| missing.part == Part::Services) {
         let api: Api<Service> = Api::namespaced(client.clone(), id.namespace.as_str());
-        if let Ok(Ok(Some(object))) = timeout(REQUEST_TIMEOUT, api.get_opt(&id.name)).await {
-            let reading = Services::read(object);
-            issues.extend(reading.issues);
-            snapshot.services.extend(reading.value.map(|value| (reading.key, Arc::new(value))));
+        match answered(api.get_opt(&id.name)).await {
+            Ok(Some(object)) => {
+                let reading = Services::read(object);
+                issues.extend(reading.issues);
+                snapshot.services.extend(reading.value.map(|value| (reading.key, Arc::new(value))));
+            }
+            Ok(None) | Err(WatchError::Refused { code: 403, .. }) => {}
+            // The user's permissions are not the cause.
+            Err(error) => *services = missing_part(Part::Services, &error),
         }
     }
 
-    if lacks(Part::Namespaces) {
+    if missing.iter().any(|missing| missing.part == Part::Namespaces) {
         let api: Api<Namespace> = Api::all(client.clone());
         if let Ok(Ok(Some(object))) = timeout(REQUEST_TIMEOUT, api.get_opt(id.namespace.as_str())).await {
             let reading = Namespaces::read(object);
             snapshot.namespaces.extend(reading.value.map(|value| (reading.key, Arc::new(value))));
         }
     }
+}
+
+/// Adds the BgpPeers and the BgpConf. A member of a team may not read them, and need not ask for that permission.
+pub async fn read_bgp_if_allowed(client: &Client, snapshot: &mut Snapshot) {
+    if let (Ok(confs), Ok(peers)) = futures::join!(list_all::<BgpConfs>(client), list_all::<BgpPeers>(client)) {
+        (snapshot.bgp_confs, snapshot.bgp_peers) = (confs.objects(), peers.objects());
+    }
+}
+
+/// `targetPort` of each port of a Service. Empty if the Service cannot be read.
+pub async fn target_ports(client: &Client, id: &ServiceId) -> BTreeMap<Port, String> {
+    let api: Api<Service> = Api::namespaced(client.clone(), id.namespace.as_str());
+    answered(api.get(&id.name)).await.map_or_default(|service| ironlb_translate::target_ports(&service))
 }
 
 /// Finds the Deployment of the controller in all namespaces. `None` if there is none.

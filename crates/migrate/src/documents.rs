@@ -19,7 +19,15 @@ const KINDS: [&str; 6] =
     ["IPAddressPool", "AddressPool", "L2Advertisement", "BGPAdvertisement", "BGPPeer", "BFDProfile"];
 
 /// The files that mark the directory of a kustomization or a chart.
-const SOURCE_FILES: [&str; 4] = ["kustomization.yaml", "kustomization.yml", "Kustomization", "Chart.yaml"];
+const SOURCE_FILES: [(&str, &str); 4] = [
+    ("kustomization.yaml", FOR_KUSTOMIZE),
+    ("kustomization.yml", FOR_KUSTOMIZE),
+    ("Kustomization", FOR_KUSTOMIZE),
+    ("Chart.yaml", NOT_RENDERED),
+];
+
+const FOR_KUSTOMIZE: &str = "is not rendered: render the folder that has the pools with `kubectl kustomize`, pass \
+    only the files with MetalLB's objects, or omit -f to read from the cluster";
 
 /// The kinds from which Flux, k3s and Argo CD render manifests.
 const SOURCE_KINDS: [&str; 5] = ["HelmRelease", "Kustomization", "HelmChart", "Application", "ApplicationSet"];
@@ -79,8 +87,8 @@ pub fn objects_of_cluster(values: &[Value], notes: &Notes) -> Vec<Object> {
 /// The documents of a file. Each one that is not rendered YAML gets an error instead.
 fn parse_documents(file: &File, notes: &Notes) -> Vec<(Place, Value)> {
     let name = file.path.display().to_string();
-    if SOURCE_FILES.iter().any(|source| file.path.ends_with(source)) {
-        notes.add(Level::Error, Some((name, 1)), NOT_RENDERED.to_owned());
+    if let Some((_, text)) = SOURCE_FILES.iter().find(|(source, _)| file.path.ends_with(source)) {
+        notes.add(Level::Error, Some((name, 1)), (*text).to_owned());
         return Vec::new();
     }
 
@@ -146,7 +154,7 @@ impl Search<'_> {
     fn report_hidden_objects(&self, kind: &str, value: &Value, place: &Place) {
         let report = |level, text| self.notes.add(level, place.clone(), text);
         if api_group(value) == Some("kustomize.config.k8s.io") {
-            report(Level::Error, NOT_RENDERED.to_owned());
+            report(Level::Error, FOR_KUSTOMIZE.to_owned());
         } else if SOURCE_KINDS.contains(&kind) && mentions_metallb(value) {
             report(Level::Loss, format!("{kind} {NOT_RENDERED}"));
         } else if kind.is_empty() && !value.is_null() {

@@ -3,6 +3,7 @@
 pub(crate) mod peering;
 pub(crate) mod policy;
 pub(crate) mod route;
+pub(crate) mod sent;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

@@ -56,6 +56,7 @@ pub use bgp::policy::{
     Statement,
 };
 pub use bgp::route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
+pub use bgp::sent::{SENT_ROUTES_PATH, SentAttributes, SentByNode, SentInSession, SentRoute};
 pub use bgp::{BgpConf, BgpPeer, ConfNodes, NodeSession, PeerNodes, SessionError};
 pub use departure::{Departure, DepartureCause};
 pub use eip::{

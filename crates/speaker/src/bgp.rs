@@ -6,6 +6,7 @@
 mod config;
 mod facts;
 mod metrics;
+mod sent;
 mod sessions;
 
 pub(crate) use self::facts::BgpFacts;

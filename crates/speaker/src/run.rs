@@ -8,10 +8,10 @@ use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{API_METRICS, ApiUse, Clients, Holder, Scope, SpeakerLease, Stores, Writer};
 use ironlb_layer2::{Config, Layer2, Observation, Rate};
 use ironlb_membership::Timing;
-use ironlb_model::{NodeName, RoutingNumbers};
+use ironlb_model::{NodeName, RoutingNumbers, SENT_ROUTES_PATH};
 use ironlb_nftables_rules::RuleSettings;
 use ironlb_speaker_core::Speaker;
-use ironlb_telemetry::{Liveness, Metrics, Readiness};
+use ironlb_telemetry::{Liveness, Metrics, Readiness, json_page};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -98,7 +98,9 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let api = ApiUse::new(&clients, &stores);
     metrics.add(API_METRICS, move || api.clone());
     let liveness = Liveness::default();
-    telemetry.serve(&readiness, &liveness, metrics, &mut tasks, &shutdown)?;
+    let sent = bgp.sent_routes(node.clone());
+    let routes_page = json_page(SENT_ROUTES_PATH, move || sent.clone().page());
+    telemetry.serve(&readiness, &liveness, metrics, Some(routes_page), &mut tasks, &shutdown)?;
 
     let holder = Holder {
         namespace: cluster.namespace.clone(),

@@ -309,6 +309,14 @@ pub fn admin_router(readiness: Readiness, liveness: Liveness, metrics: Arc<Metri
         .with_state(Shared { readiness, liveness, metrics })
 }
 
+/// A page with JSON, for [`TelemetryArgs::serve`](crate::TelemetryArgs::serve).
+pub fn json_page<F: Future<Output = Vec<u8>> + Send + 'static>(
+    path: &str,
+    page: impl Fn() -> F + Clone + Send + Sync + 'static,
+) -> Router {
+    Router::new().route(path, get(async move || ([(header::CONTENT_TYPE, "application/json")], page().await)))
+}
+
 async fn healthz(State(shared): State<Shared>) -> (StatusCode, String) {
     let stuck = shared.liveness.stuck_loops();
     if stuck.is_empty() {

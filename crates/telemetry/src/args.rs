@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use axum::Router;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -68,7 +69,8 @@ impl TelemetryArgs {
     }
 
     /// Starts the admin server on the unix socket and on the TCP address. Its tasks end with `shutdown`. One more task
-    /// pings the loops, and ends if a loop stays stuck.
+    /// pings the loops, and ends if a loop stays stuck. Every host can reach the TCP address, so that lacks the pages in
+    /// `only_on_socket`.
     ///
     /// # Errors
     /// [`BindError`] if the unix socket cannot be bound. A TCP port in use is no error: the server waits for the port,
@@ -78,6 +80,7 @@ impl TelemetryArgs {
         readiness: &Readiness,
         liveness: &Liveness,
         metrics: Metrics,
+        only_on_socket: Option<Router>,
         tasks: &mut JoinSet<&'static str>,
         shutdown: &CancellationToken,
     ) -> Result<(), BindError> {
@@ -90,7 +93,7 @@ impl TelemetryArgs {
         });
 
         let socket = AdminServer::bind_unix(&self.admin_socket)?;
-        let socket_router = router.clone();
+        let socket_router = router.clone().merge(only_on_socket.unwrap_or_default());
         let until = shutdown.clone();
         tasks.spawn(async move {
             socket.serve(socket_router, until).await;

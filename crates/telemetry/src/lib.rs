@@ -38,13 +38,15 @@ mod process;
 mod readiness;
 mod tls;
 
-pub use admin::{AdminServer, BindError, MAX_CONNECTIONS, RETRY, admin_router, serve_https, serve_when_free};
+pub use admin::{
+    AdminServer, BindError, MAX_CONNECTIONS, RETRY, admin_router, json_page, serve_https, serve_when_free,
+};
 pub use args::{OptionalAddress, TelemetryArgs};
 pub use liveness::{Liveness, Pings};
 pub use log::{LOG_METRICS, Log, LogError, LogFormat, start_logging};
 pub use log_limit::LogLimit;
 pub use metrics::{Description, Metric, Metrics, Series, describe};
-pub use probe::{ADMIN_SOCKET, Endpoint, ProbeError, probe};
+pub use probe::{ADMIN_SOCKET, Endpoint, ProbeError, probe, read_page};
 pub use process::{PROCESS_METRICS, Process};
 pub use readiness::{Gate, Readiness};
 pub use tls::TlsFiles;

@@ -14,6 +14,9 @@ pub const ADMIN_SOCKET: &str = "/dev/shm/admin.sock";
 /// lost.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(14_500);
 
+/// In bytes. The limit protects this process if another process listens on the socket. Chosen: 200,000 routes fit.
+const MAX_ANSWER: u64 = 64 << 20;
+
 /// The state to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Endpoint {
@@ -56,23 +59,30 @@ pub enum ProbeError {
 
 /// Requests the state of the process. Blocks for less than 15 s for each step and needs no tokio runtime.
 pub fn probe(path: &Path, endpoint: Endpoint) -> Result<(), ProbeError> {
-    let mut stream =
-        UnixStream::connect(path).map_err(|source| ProbeError::Unreachable { path: path.to_owned(), source })?;
-    let answer =
-        request(&mut stream, endpoint).map_err(|source| ProbeError::NoAnswer { path: path.to_owned(), source })?;
-
+    let answer = request(path, endpoint.path())?;
     let not_ok = |answer: &str| ProbeError::NotOk { endpoint, answer: answer.trim().to_owned() };
     let Some((status, body)) = parse(&answer) else { return Err(not_ok("invalid HTTP response")) };
     if status == 200 { Ok(()) } else { Err(not_ok(body)) }
 }
 
-fn request(stream: &mut UnixStream, endpoint: Endpoint) -> io::Result<String> {
+/// Like [`probe()`], for another page of the socket. `None` if the process has no such page.
+pub fn read_page(path: &Path, page: &str) -> Result<Option<String>, ProbeError> {
+    let answer = request(path, page)?;
+    Ok(parse(&answer).filter(|(status, _)| *status == 200).map(|(_, body)| body.to_owned()))
+}
+
+fn request(path: &Path, page: &str) -> Result<String, ProbeError> {
+    let stream =
+        UnixStream::connect(path).map_err(|source| ProbeError::Unreachable { path: path.to_owned(), source })?;
+    exchange(stream, page).map_err(|source| ProbeError::NoAnswer { path: path.to_owned(), source })
+}
+
+fn exchange(mut stream: UnixStream, page: &str) -> io::Result<String> {
     stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
     stream.set_write_timeout(Some(ANSWER_TIMEOUT))?;
-    write!(stream, "GET {} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", endpoint.path())?;
+    write!(stream, "GET {page} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
     let mut answer = String::new();
-    // Our answers are short. The limit protects this process if another process listens on the socket.
-    stream.take(64 * 1024).read_to_string(&mut answer)?;
+    stream.take(MAX_ANSWER).read_to_string(&mut answer)?;
     Ok(answer)
 }
 

@@ -118,7 +118,7 @@ impl Pod {
         let (mut tasks, shutdown) = (JoinSet::new(), CancellationToken::new());
         let (readiness, metrics) = (Readiness::new("watches"), Metrics::new("1.2.3", "abcdef0", None));
         let telemetry = Command::parse_from(line).telemetry;
-        telemetry.serve(&readiness, &Liveness::default(), metrics, &mut tasks, &shutdown).unwrap();
+        telemetry.serve(&readiness, &Liveness::default(), metrics, None, &mut tasks, &shutdown).unwrap();
         Self { address, directory, tasks, shutdown, log, _logging: logging, _reservation: reservation }
     }
 

@@ -44,7 +44,7 @@ pub use metadata::parse_version;
 pub use node::{namespace, node};
 pub use policy::{POLICY_KEY, policy};
 pub use record::{record, record_text};
-pub use service::service;
+pub use service::{service, target_ports};
 pub use speaker::{speaker, speaker_summary, why_down};
 
 #[cfg(test)]

@@ -126,13 +126,13 @@ pub(crate) fn runs_service_lb(arguments: &str) -> bool {
     arguments.first().is_some_and(|command| command == "server") && !is_disabled
 }
 
-/// The namespace and the name of this load balancer's DaemonSet. `None` if it was found by another kind of object.
+/// The namespace and the name of the object that shows this load balancer. `None` if that is of another kind.
 #[must_use]
-pub fn daemon_set_name(other: &OtherLoadBalancer) -> Option<(&str, &str)> {
-    other.object.strip_prefix(DaemonSet::KIND)?.trim_start().split_once('/')
+pub fn place<O: k8s_openapi::Resource>(other: &OtherLoadBalancer) -> Option<(&str, &str)> {
+    other.object.strip_prefix(O::KIND)?.trim_start().split_once('/')
 }
 
-/// [`daemon_set_name`] reads this format.
+/// [`place`] reads this format.
 fn path(kind: &str, meta: &ObjectMeta) -> String {
     let namespace = meta.namespace.as_deref().unwrap_or_default();
     let name = meta.name.as_deref().unwrap_or_default();

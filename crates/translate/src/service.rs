@@ -2,6 +2,7 @@
 
 mod requests;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ironlb_api::names::{annotation, condition, finalizer, label, manager};
@@ -12,6 +13,7 @@ use ironlb_model::{
 };
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ManagedFieldsEntry, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use crate::problems::{Problems, non_blank};
 use crate::quote::quoted;
@@ -254,6 +256,17 @@ pub(crate) fn family_of(text: &str) -> Option<IpFamily> {
 
 fn port(given: &core::ServicePort) -> Option<Port> {
     port_of(given.protocol.as_deref(), given.port)
+}
+
+/// `targetPort` of each port: a number or a name.
+#[must_use]
+pub fn target_ports(object: &core::Service) -> BTreeMap<Port, String> {
+    let target = |given: &core::ServicePort| match given.target_port.as_ref()? {
+        IntOrString::Int(number) => Some(number.to_string()),
+        IntOrString::String(name) => Some(name.clone()),
+    };
+    let ports = object.spec.iter().flat_map(|spec| &spec.ports).flatten();
+    ports.filter_map(|given| Some((port(given)?, target(given)?))).collect()
 }
 
 fn named_port(given: &core::ServicePort) -> Option<(Port, PortName)> {

@@ -39,9 +39,8 @@ pub struct VipRoute {
     /// True if this node has the exclude label, and keeps the route only for a failure of a node without it. Routers
     /// prefer the route of that node.
     pub is_backup: bool,
-    /// True if this node cannot reach the endpoints on other nodes, has a broken data path, or has stopped. Routers then
-    /// use its route only if they have no other.
-    pub is_last_resort: bool,
+    /// Why routers should use the route of this node only if they have no other.
+    pub last_resort: Option<&'static str>,
     /// True if the route only lasts while a terminating pod serves. Routers use it until the node of the new pod
     /// advertises the vip.
     pub is_pod_replaced: bool,
@@ -233,9 +232,14 @@ impl<'a> Inputs<'a> {
         }
         let has_better_node = nodes.overlap(&facts.better_with_session).is_some();
         let is_backup = is_backup || (!has_better_node && facts.unlabeled.iter().any(|node| has_pods_for(vip, node)));
-        let is_last_resort = candidates.health.lowers_preference(vip)
-            || self.lacks_data_path(own, vip, eip, &nodes)
-            || (withdraw_at.is_none() && self.has_stopped(own, vip, eip, &nodes));
+        let last_resort = if candidates.health.lowers_preference(vip) {
+            Some("the node may not reach the pods on other nodes")
+        } else if self.lacks_data_path(own, vip, eip, &nodes) {
+            Some("the node cannot forward packets to pods")
+        } else {
+            let has_stopped = withdraw_at.is_none() && self.has_stopped(own, vip, eip, &nodes);
+            has_stopped.then_some("the kubelet and kube-proxy have stopped")
+        };
 
         Ok(VipRoute {
             eip: Arc::clone(eip),
@@ -246,7 +250,7 @@ impl<'a> Inputs<'a> {
             has_better_node,
             is_drained: !candidates.not_drained.contains(own),
             is_backup,
-            is_last_resort,
+            last_resort,
             is_pod_replaced: kept_until.is_some(),
             withdraw_at,
         })

@@ -31,6 +31,7 @@ const DRAINED_PREPEND: u8 = 3;
 struct LowPreference {
     local_pref: u32,
     prepend: u8,
+    cause: &'static str,
 }
 
 impl LowPreference {
@@ -43,12 +44,16 @@ impl LowPreference {
             return None;
         }
         // RFC 8326 section 3: a low local preference; "The RECOMMENDED value is 0."
-        if route.is_last_resort || route.is_pod_replaced {
-            Some(Self { local_pref: 0, prepend: 2 * DRAINED_PREPEND })
+        let drained = route.is_drained.then_some("the node is drained");
+        if let Some(cause) = route.last_resort.or(route.is_pod_replaced.then_some("the node's last pod is terminating"))
+        {
+            Some(Self { local_pref: 0, prepend: 2 * DRAINED_PREPEND, cause })
         } else if route.withdraw_at.is_some() {
-            Some(Self { local_pref: 0, prepend: DRAINED_PREPEND })
+            let cause = drained.unwrap_or("the node is about to withdraw it, because other nodes are preferred");
+            Some(Self { local_pref: 0, prepend: DRAINED_PREPEND, cause })
         } else {
-            (route.is_drained || route.is_backup).then_some(Self { local_pref: 1, prepend: DRAINED_PREPEND })
+            let cause = drained.or(route.is_backup.then_some("backup route of an excluded node"))?;
+            Some(Self { local_pref: 1, prepend: DRAINED_PREPEND, cause })
         }
     }
 
@@ -363,6 +368,7 @@ fn attributes(
         // Only a policy adds them.
         ext_communities: BTreeSet::new(),
         next_hop,
+        lowered_because: low.map(|low| low.cause),
     }
 }
 

@@ -46,6 +46,7 @@ fn service(page: &Page<'_>, is_alone: bool) -> Value {
         "servedMessage": words::served(page),
         "requests": words::requests(&explanation.service),
         "ports": explanation.service.ports.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "targetPorts": serde_json::Map::from_iter(explanation.target_ports.iter().map(|(port, target)| (port.to_string(), json!(target)))),
         "externalTrafficPolicy": words::traffic_policy(explanation.service.traffic_policy),
         "loadBalancerSourceRanges": explanation.service.source_ranges,
         "searches": (page.is_decided() && !explanation.families.is_empty()).then(|| searches.collect::<Vec<_>>()),
@@ -72,11 +73,14 @@ fn nodes(report: &VipReport) -> Value {
         json!({"node": node, "interface": interface, "since": since, "cause": cause})
     });
     let bgp = report.advertising.iter().map(|(node, peers)| json!({"node": node, "peers": peers}));
+    let peers =
+        report.peers.iter().map(|one| json!({"peers": one.peers, "result": one.result, "missing": one.is_missing}));
     let others = words::not_announcing(report).into_iter();
     let others = others.map(|(node, reason, message)| json!({"node": node, "reason": reason, "message": message}));
     json!({
         "layer2": layer2.collect::<Vec<_>>(),
         "bgp": bgp.collect::<Vec<_>>(),
+        "bgpPeers": peers.collect::<Vec<_>>(),
         "notAnnouncing": others.collect::<Vec<_>>(),
     })
 }

@@ -1,7 +1,9 @@
 //! What the user can do next.
 
+use std::collections::BTreeSet;
+
 use ironlb_api::names::annotation;
-use ironlb_diagnose::{Explanation, MAX_NAMED, incomplete_source_ranges, open_node_ports, private_class_advice};
+use ironlb_diagnose::{Explanation, MAX_NAMED, incomplete_source_ranges, named, open_node_ports, private_class_advice};
 use ironlb_ipam::NotOurs;
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, IpFamily, Reason, Service, Severity};
@@ -31,6 +33,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
         }
         steps.extend(failed_nodes(page));
         steps.extend(announcement_problem(page).or_else(|| sharer_without_pods(page)));
+        steps.extend(missing_routes(page));
         steps.extend(kube_proxy_waits(page));
         steps.extend(conflicts(page));
         if steps.is_empty() && !page.explanation.issues.is_empty() {
@@ -122,6 +125,13 @@ fn shown_address_problem(service: &Service) -> Option<String> {
         return message.split_once("; ").map(|(_, notes)| notes.to_owned());
     }
     Some(format!("{reason}: {message}"))
+}
+
+fn missing_routes(page: &Page<'_>) -> Option<String> {
+    let results = page.explanation.vips.iter().flat_map(|report| &report.peers).filter(|result| result.is_missing);
+    let peers = BTreeSet::from_iter(results.flat_map(|result| &result.peers));
+    (!peers.is_empty() && page.is_decided() && page.knows_speakers())
+        .then(|| format!("a route is missing at BgpPeer {}; the list of BGP peers says why", named(peers.iter())))
 }
 
 fn failed_nodes(page: &Page<'_>) -> Option<String> {

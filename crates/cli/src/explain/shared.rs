@@ -7,7 +7,7 @@ use ironlb_diagnose::{VipReport, counted, named};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, ServiceId};
 
-use super::text::{by_nodes, endpoints, left_out, plain, preference, problems};
+use super::text::{by_nodes, by_peers, endpoints, left_out, plain, preference, problems};
 use super::{Page, next};
 use crate::output::Screen;
 use crate::table::{MAX_LISTED, Table, with_rest};
@@ -27,6 +27,7 @@ pub(super) fn render(address: IpAddr, pages: &[Page<'_>]) -> Screen {
     let nodes = report.filter(|_| first.knows_speakers()).map(announced);
     let shown = || first.condition(ANNOUNCED).map(|condition| condition.message.clone()).into_iter().collect();
     screen.section("Announced", plain(nodes.unwrap_or_else(shown)));
+    screen.section("BGP peers", report.map_or_default(|report| by_peers(report, first)));
     screen.section("Next", steps(pages));
     screen.section("Services", services(pages));
     let problems: BTreeSet<String> = pages.iter().flat_map(problems).collect();

@@ -43,6 +43,14 @@ fn snapshot(manifests: &str) -> Snapshot {
                 let (speaker, _) = translate::speaker(&typed(object));
                 snapshot.speakers.insert(speaker.node.clone(), Arc::new(speaker));
             }
+            "BgpPeer" => {
+                let (peer, _) = translate::bgp_peer(&typed(object));
+                snapshot.bgp_peers.insert(peer.name.clone(), Arc::new(peer));
+            }
+            "BgpConf" => {
+                let (conf, _) = translate::bgp_conf(&typed(object));
+                snapshot.bgp_confs.insert(conf.name.clone(), Arc::new(conf));
+            }
             "EndpointSlice" => {
                 let slice = translate::endpoint_slice(&typed(object)).expect("of a Service");
                 let merged = translate::merge([&slice].into_iter());
@@ -236,6 +244,56 @@ fn node_in_maintenance_that_still_announces_is_the_next_step() {
         assert_eq!(text.contains("RebootNotSafe: node "), want.is_some(), "{text}");
         assert!(want.is_none_or(|want| text.contains(want)), "{text}");
     }
+}
+
+#[test]
+fn each_bgp_peer_has_its_result_and_a_missing_route_is_the_next_step() {
+    const API: &str = "apiVersion: network.kubesphere.io/v1alpha2";
+    let peer = |name: &str, more: &str| {
+        format!(
+            "{{kind: BgpPeer, {API}, metadata: {{name: {name}}}, spec: {{conf: {{peerAs: 1, neighborAddress: 192.0.2.1{more}}}}}}}"
+        )
+    };
+    let up = |peer: &str, family: &str| {
+        format!("{{peer: {peer}, state: ESTABLISHED, families: [{{family: {family}-unicast}}]}}")
+    };
+    let speaker = |node: &str, advertised: &str, sessions: &[String]| {
+        format!(
+            "{{kind: Speaker, apiVersion: ironlb.io/v1alpha1, metadata: {{name: {node}}}, spec: {{}}, status: {{ready: true, bgp: \
+             {{advertised: [{advertised}], sessions: [{}]}}}}}}",
+            sessions.join(", ")
+        )
+    };
+    let pool =
+        eip("pool", "10.0.0.1", ", bgp: {peers: [a, b, typo, disabled, down, six, idle]}").replace("layer2", "bgp");
+    let mut all = vec![web("", "", HELD), pool, node("n1"), node("n2"), peer("disabled", ", adminDown: true")];
+    all.extend(["a", "b", "unnamed", "down", "six", "idle"].map(|name| peer(name, "")));
+    all.push(speaker("n1", "10.0.0.1", &[up("a", "ipv4"), up("b", "ipv4"), up("unnamed", "ipv4"), up("six", "ipv6")]));
+    all.push(speaker("n2", "", &[up("a", "ipv4"), up("idle", "ipv4"), "{peer: down, state: ACTIVE}".to_owned()]));
+
+    let text = page(&objects(&all));
+    for line in [
+        "to a, b: sent by n1\n",
+        "to unnamed: not sent, because the Eip names only other peers",
+        "to typo: not sent, because no BgpPeer has this name",
+        "to disabled: not sent, because the BgpPeer has spec.conf.adminDown",
+        "to down: not sent, because no node has a session with it",
+        "to six: not sent, because no session carries IPv4",
+        "to idle: not sent, because no node that has a session with it advertises the address",
+        "a route is missing at BgpPeer disabled, down, idle",
+    ] {
+        assert!(text.contains(line), "{line}\n{text}");
+    }
+
+    all.push(format!("{{kind: BgpConf, {API}, metadata: {{name: default}}, spec: {{as: 2, policy: p}}}}"));
+    let text = page(&objects(&all));
+    assert!(
+        text.contains("sent by n1, unless the policy rejects the route; see `ironlb bgp routes 10.0.0.1`"),
+        "{text}"
+    );
+
+    all.retain(|object| !object.contains("kind: BgpPeer"));
+    assert!(!page(&objects(&all)).contains("BGP peers"), "a reader without access to BgpPeers");
 }
 
 #[test]
@@ -526,6 +584,8 @@ fn the_namespace_is_in_the_name_or_in_a_flag() {
     assert_eq!(given("svc/web"), Ok("default/web".to_owned()));
     assert_eq!(given("-n shop service/web"), Ok("shop/web".to_owned()));
 
+    assert_eq!(given("web"), Ok("default/web".to_owned()));
+    assert_eq!(given("web -n shop"), Ok("shop/web".to_owned()));
     assert_eq!(given("shop/web"), Ok("shop/web".to_owned()));
     assert_eq!(given("1st-team/web"), Ok("1st-team/web".to_owned()));
 

@@ -1,6 +1,6 @@
 //! The text output.
 
-use ironlb_diagnose::{NOT_ANNOUNCED, VipReport, counted, named, named_up_to};
+use ironlb_diagnose::{NOT_ANNOUNCED, PeerResult, VipReport, counted, named, named_up_to};
 use ironlb_ipam::{EipFinding, EipReport, LostAddress};
 use ironlb_k8s::time::api_time;
 use ironlb_model::well_known::condition::ANNOUNCED;
@@ -21,6 +21,7 @@ pub(crate) fn render(page: &Page<'_>) -> Screen {
 
     screen.section("Address", plain(addresses(page)));
     screen.section("Announced", announced(page));
+    screen.section("BGP peers", explanation.vips.iter().flat_map(|report| by_peers(report, page)));
     screen.section("Next", plain(next::steps(page)));
     screen.section("Problems in objects", problems(page).map(|problem| (Tone::Bad, problem)));
 
@@ -149,12 +150,25 @@ fn announced(page: &Page<'_>) -> Vec<(Tone, String)> {
     lines
 }
 
+/// A line for each group of BgpPeers with the same result.
+pub(super) fn by_peers(report: &VipReport, page: &Page<'_>) -> Vec<(Tone, String)> {
+    let line = |PeerResult { peers, result, is_missing }: &PeerResult| {
+        let tone = if *is_missing { Tone::Bad } else { Tone::Plain };
+        (tone, format!("{} to {}: {result}", report.vip.address, named_up_to(MAX_LISTED, peers.iter())))
+    };
+    report.peers.iter().filter(|_| page.is_decided() && page.knows_speakers()).map(line).collect()
+}
+
 /// What decides whether a client reaches a pod.
 fn traffic(page: &Page<'_>) -> [String; 4] {
     let service = &page.explanation.service;
     let clients = service.source_ranges.as_ref().map(|ranges| named_up_to(MAX_LISTED, ranges.iter()));
+    let ports = service.ports.iter().map(|port| match page.explanation.target_ports.get(port) {
+        Some(target) => format!("{port} (targetPort {target})"),
+        None => port.to_string(),
+    });
     [
-        format!("ports: {}", named_up_to(MAX_LISTED, service.ports.iter())),
+        format!("ports: {}", named_up_to(MAX_LISTED, ports)),
         format!("externalTrafficPolicy: {}", words::traffic_policy(service.traffic_policy)),
         format!("loadBalancerSourceRanges: {}", clients.as_deref().unwrap_or("not set, so every client is allowed")),
         format!("endpoints: {}", endpoints(page)),
@@ -165,7 +179,9 @@ fn traffic(page: &Page<'_>) -> [String; 4] {
 /// nodes that do not announce the vip.
 pub(super) fn by_nodes(report: &VipReport) -> Vec<String> {
     let vip = report.vip.address;
-    let advertising = report.advertising.iter().map(|(node, peers)| {
+    // `by_peers` says more, and does not overlook a policy.
+    let advertising = if report.peers.is_empty() { &report.advertising[..] } else { &[] };
+    let advertising = advertising.iter().map(|(node, peers)| {
         let peers: Vec<&String> = peers.iter().collect();
         let plural = if peers.len() == 1 { "" } else { "s" };
         format!("{vip} announced by node {node}, to BgpPeer{plural} {}", words::list(&peers))

@@ -224,10 +224,16 @@ impl Failure<'_> {
             ));
         }
         if self.eip().is_some_and(Eip::is_external) {
-            return Some(
-                "ironlb only allocates this address, so check the software or the static route that announces it"
-                    .to_owned(),
-            );
+            let cause =
+                "ironlb only allocates this address, so check the software or the static route that announces it";
+            let in_node_subnet = self
+                .snapshot
+                .speakers
+                .values()
+                .flat_map(|report| report.subnets())
+                .any(|one| one.contains(&self.vip()));
+            let layer2 = if in_node_subnet { "; if there is none, set spec.protocol: layer2 in the Eip" } else { "" };
+            return Some(format!("{cause}{layer2}"));
         }
         if self.is_on_link() && self.eip().is_some_and(|eip| !eip.in_layer2()) {
             return Some(
@@ -254,7 +260,21 @@ impl Failure<'_> {
                 interface.name, report.node
             ));
         }
-        self.replies_on_other_interface()
+        self.replies_on_other_interface().or_else(|| self.owner_on_other_network())
+    }
+
+    /// The cause if this machine shares a subnet with the Layer 2 owner, but the address is on another interface.
+    fn owner_on_other_network(&self) -> Option<String> {
+        let (report, interface) = self.owner().filter(|_| !self.is_on_link())?;
+        let shared = shared_subnet(report, self.own, self.vip())?;
+        let subnet = interface.all_prefixes().find(|prefix| prefix.contains(&self.vip()))?.trunc();
+        (!is_on_link(interface.all_prefixes(), shared.addr())).then(|| {
+            format!(
+                "node {} answers on {}, in {subnet}, but this machine is in {shared}; give the Eip addresses of {shared}, \
+                 or add a route to {subnet}",
+                report.node, interface.name
+            )
+        })
     }
 
     /// After an ICMP redirect, requests go straight to a node, and the gateway sees only the replies.

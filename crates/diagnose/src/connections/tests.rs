@@ -161,6 +161,7 @@ fn cause_fits_the_protocol_and_the_evidence() {
         (&vlan, FAR, SILENT, Works, AddressUnreachable, "default route on eth1"),
         (&vlan, FAR, Stalled, Works, AddressUnreachable, "default route on eth1"),
         (&vlan, ON_LINK, SILENT, Works, AddressUnreachable, "Wi-Fi"),
+        (&lan, BESIDE_NODE, SILENT, Works, AddressUnreachable, "address: node n1 answers on eth0, in 10.0.0.0/24"),
         (&outside, BESIDE_NODE, SILENT, Works, AddressUnreachable, "outside the subnets"),
         (&bgp, BESIDE_NODE, Stalled, Works, AddressUnreachable, "first turn off ICMP redirects"),
         (&with_gateway, BESIDE_NODE, SILENT, Works, AddressUnreachable, "turn off ICMP redirects"),
@@ -291,6 +292,30 @@ fn only_a_bgp_client_in_the_subnet_of_the_nodes_is_warned() {
     ] {
         let found = findings_of(site, &[], &[own.parse().unwrap()]);
         assert_eq!(found.first().map(|one| one.reason), wanted, "{own}");
+    }
+}
+
+#[test]
+fn bgp_client_beside_the_nodes_gets_only_a_note_on_redirects_after_the_fix() {
+    let mut site = bgp_site();
+    site.eips.values_mut().for_each(|eip| Arc::make_mut(eip).gateways = vec![ip("192.0.2.254")]);
+
+    let found = findings_of(&site, &[], &[BESIDE_NODE.parse().unwrap()]);
+
+    assert_eq!(found[0].severity, Severity::Info);
+    assert!(found[0].fix.contains("redirects") && !found[0].fix.contains("gateways"), "{found:?}");
+}
+
+#[test]
+fn external_address_in_a_subnet_of_the_nodes_gets_the_advice_of_layer2() {
+    for (prefix, is_advised) in [("10.0.0.200/24", true), ("192.0.2.1/24", false)] {
+        let mut site = network(&[prefix], "192.0.2.254");
+        let eip = Arc::make_mut(site.eips.values_mut().next().unwrap());
+        (eip.announcement, eip.bgp_enabled) = (Announcement::Bgp, Some(false));
+
+        let found = findings_of(&site, &[tested("10.0.0.1:80", SILENT, Some(SILENT))], &[ON_LINK.parse().unwrap()]);
+
+        assert_eq!(format!("{found:?}").contains("spec.protocol: layer2"), is_advised, "{found:?}");
     }
 }
 

@@ -293,13 +293,16 @@ impl fmt::Display for RefusalCause {
                  the address; to get a new address instead, follow docs/migration-from-others.md, in which you {}",
                 other.product.limit()
             ),
-            Self::HeldByOther { address, by: Some(other), .. } => write!(
+            Self::HeldByOther { address, by: Some(other), uncovered, .. } => write!(
                 f,
                 "the status lists {address}, and {other} serves this Service, so ironlb does not change or announce \
-                 the address; to take it over from {}, follow the migration guide",
+                 the address; {}to take it over from {}, follow the migration guide",
+                (!uncovered.is_empty())
+                    .then(|| format!("{} would stop in a migration, for lack of an Eip; ", listed(uncovered)))
+                    .unwrap_or_default(),
                 other.product.name()
             ),
-            Self::HeldByOther { service, address, by: None } => write!(
+            Self::HeldByOther { service, address, by: None, .. } => write!(
                 f,
                 "the status lists {address}, which ironlb did not allocate and no Eip can allocate; to keep it, add it \
                  to an Eip (the address of a node also needs spec.allowNodeAddresses); to release all addresses in \

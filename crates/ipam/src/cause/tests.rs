@@ -139,7 +139,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::SharingWouldMoveOwner { address, by: by() },
         RefusalCause::InfrastructureAddress { address, by: User::Node("n1".into()) },
         RefusalCause::HeldInUse { address, by: User::Router("tor".to_owned()) },
-        RefusalCause::HeldByOther { service: reader.id.clone(), address, by: None },
+        RefusalCause::HeldByOther { service: reader.id.clone(), address, by: None, uncovered: Vec::new() },
         RefusalCause::OpenElbRunning { what: vec!["Deployment openelb-system/openelb-controller".to_owned()] },
         RefusalCause::OtherLoadBalancer {
             other: OtherLoadBalancer {

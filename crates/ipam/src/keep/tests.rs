@@ -457,6 +457,30 @@ fn only_services_with_a_class_get_an_address_beside_another_load_balancer() {
 
 /// MetalLB clears every status when its last pool is deleted.
 #[test]
+fn message_names_each_address_that_a_migration_would_stop() {
+    let pool = || vec![eip("a", "10.0.0.1-10.0.0.9").exclude("10.0.0.9")];
+    for (eips, product, held, stops) in [
+        (pool(), Product::KubeVip, &["10.0.0.5"][..], None),
+        (pool(), Product::KubeVip, &["10.0.0.5", "10.0.1.5"], Some("10.0.1.5")),
+        (pool(), Product::Cilium, &["10.0.0.9", "10.0.1.5"], Some("10.0.0.9 and 10.0.1.5")),
+        (pool(), Product::ServiceLb, &["10.0.1.5"], None),
+        (vec![], Product::KubeVip, &["10.0.1.5"], None),
+    ] {
+        let mut snapshot = snapshot(&eips, &[service("n/s").holds(held)]);
+        snapshot.other_load_balancers.push(OtherLoadBalancer {
+            product,
+            object: String::new(),
+            serves_classless: true,
+        });
+
+        let message = planned(&snapshot).services[0].verdict.unmet[0].to_string();
+
+        let named = message.split("; ").find_map(|part| Some(part.split_once(" would stop in a migration")?.0));
+        assert_eq!(named, stops, "{message}");
+    }
+}
+
+#[test]
 fn address_of_another_load_balancer_comes_back_after_its_removal() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let metallb = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };

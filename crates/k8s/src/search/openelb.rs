@@ -93,7 +93,7 @@ impl Detection {
 
                 // The removal of another load balancer ends the pause early.
                 let others = shared.found().map_or_default(|found| found.others);
-                let removal = other_load_balancers::wait_for_removal(&client, &trusted, &others);
+                let removal = other_load_balancers::wait_for_removal(&client, &others);
                 let _ = tokio::time::timeout(spread(pause), removal).await;
             }
         });

@@ -25,6 +25,9 @@ use crate::search::trusted::{TrustedNamespaces, by_name};
 /// the request is small.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The same for kube-vip in static pods, which often run beside ironlb for good. Chosen: a migration stays within 3 s.
+const LEASE_REMOVAL_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The other load balancers in the trusted namespaces, except k3s ServiceLB: the Nodes show that one
 /// ([`OtherLoadBalancer::service_lb`]).
 ///
@@ -35,22 +38,36 @@ pub async fn find(client: &Client, trusted: &TrustedNamespaces) -> Result<Vec<Ot
     search(client, trusted, Forbidden::IsEmpty).await
 }
 
-/// Ends when the DaemonSet of one of these load balancers is gone.
-pub async fn wait_for_removal(client: &Client, trusted: &TrustedNamespaces, others: &[OtherLoadBalancer]) {
-    let watched: Vec<_> = others.iter().filter_map(recognize::daemon_set_name).collect();
-    if watched.is_empty() {
+/// Ends when the object that shows one of these load balancers is gone, or no longer shows it.
+pub async fn wait_for_removal(client: &Client, others: &[OtherLoadBalancer]) {
+    if others.is_empty() {
         return std::future::pending().await;
     }
-
+    let has_daemon_set = others.iter().any(|other| recognize::place::<DaemonSet>(other).is_some());
     loop {
-        tokio::time::sleep(REMOVAL_INTERVAL).await;
-        for (namespace, name) in &watched {
-            let found = trusted.containing::<DaemonSet>(client, name).await;
-            if found.is_ok_and(|namespaces| namespaces.iter().all(|other| other != namespace)) {
+        tokio::time::sleep(if has_daemon_set { REMOVAL_INTERVAL } else { LEASE_REMOVAL_INTERVAL }).await;
+        for other in others {
+            // kube-vip can stay for the address of the API server.
+            let serves = |set: &DaemonSet| other.product != Product::KubeVip || recognize::daemon_set(set).is_some();
+            if is_gone(client, other, serves).await || is_gone(client, other, |_: &Lease| true).await {
                 return;
             }
         }
     }
+}
+
+/// False if an object of another kind shows this load balancer, or if the request fails.
+async fn is_gone<O>(client: &Client, other: &OtherLoadBalancer, counts: impl Fn(&O) -> bool) -> bool
+where
+    O: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + DeserializeOwned
+        + std::fmt::Debug
+        + k8s_openapi::Resource,
+{
+    let Some((namespace, name)) = recognize::place::<O>(other) else { return false };
+    let list = answered(Api::<O>::namespaced(client.clone(), namespace).list(&by_name(name))).await;
+    list.is_ok_and(|list| !list.iter().any(counts))
 }
 
 /// What a search does if it lacks a permission.

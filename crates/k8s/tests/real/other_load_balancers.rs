@@ -6,10 +6,11 @@ use anyhow::Result;
 use ironlb_k8s::TrustedNamespaces;
 use ironlb_k8s::search::other_load_balancers::{find, wait_for_removal};
 use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
-use kube::api::{DeleteParams, DynamicObject};
+use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -85,9 +86,33 @@ async fn other_load_balancers_are_found_by_name_and_cilium_by_its_pools() -> Res
 
     let trusted = TrustedNamespaces { own: "others".to_owned(), others: Vec::new() };
     let others = find(&client, &trusted).await?;
-    let ends_within = |seconds| timeout(Duration::from_secs(seconds), wait_for_removal(&client, &trusted, &others));
+    let ends_within = |seconds| timeout(Duration::from_secs(seconds), wait_for_removal(&client, &others));
     assert!(ends_within(2).await.is_err(), "nothing was removed");
     sets.delete("speaker", &DeleteParams::default()).await?;
     ends_within(120).await?;
+
+    // The steps of the migration guide for kube-vip, which keeps its DaemonSet.
+    let kube_vip = |is_enabled: &str| {
+        let mut object = daemon_set("kube-vip-ds", &json!({"app": "kube-vip"}));
+        object["spec"]["template"]["spec"]["containers"][0]["env"] =
+            json!([{"name": "svc_enable", "value": is_enabled}]);
+        object
+    };
+    create(&sets, kube_vip("true")).await?;
+    let leases: Api<Lease> = Api::namespaced(client.clone(), "others");
+    let renewed = jiff::Timestamp::now().strftime("%FT%T%.6fZ").to_string();
+    create(&leases, json!({"metadata": {"name": "plndr-svcs-lock"}, "spec": {"renewTime": renewed}})).await?;
+    for kind in ["DaemonSet", "Lease"] {
+        let others = find(&client, &trusted).await?;
+        assert!(others.iter().any(|other| other.to_string().starts_with(&format!("kube-vip ({kind}"))), "{others:?}");
+        let ends_within = |seconds| timeout(Duration::from_secs(seconds), wait_for_removal(&client, &others));
+        assert!(ends_within(3).await.is_err(), "the {kind} is unchanged");
+        if kind == "Lease" {
+            leases.delete("plndr-svcs-lock", &DeleteParams::default()).await?;
+        } else {
+            sets.patch("kube-vip-ds", &PatchParams::default(), &Patch::Merge(kube_vip("false"))).await?;
+        }
+        ends_within(120).await?;
+    }
     Ok(())
 }

@@ -87,6 +87,8 @@ pub struct RouteAttributes {
     pub ext_communities: BTreeSet<[u8; 8]>,
     /// The link bandwidth (draft-ietf-idr-link-bandwidth), in bytes per second: the weight of this path among several.
     pub link_bandwidth: Option<u64>,
+    /// Why the other attributes give the route a low preference. It is only for users, and is not sent.
+    pub lowered_because: Option<&'static str>,
 }
 
 impl RouteAttributes {
@@ -102,6 +104,7 @@ impl RouteAttributes {
             large_communities: BTreeSet::new(),
             ext_communities: BTreeSet::new(),
             link_bandwidth: None,
+            lowered_because: None,
         }
     }
 }

@@ -68,10 +68,10 @@ reasons! {
             "Ask for these permissions, or run the command in the controller pod with `kubectl exec`.",
             "command-line.md";
         RequestFailed: Unknown, "Requests to the API server failed, so some checks did not run.",
-            "If the error is 401, the API server refuses the token: outside a pod, log in again. For other errors, \
-             check that the API server is healthy. If `kubectl` works but the command fails in a pod, check the \
-             network plugin, the node firewalls, and NetworkPolicies. Only if the error in one of ironlb's pods is \
-             401, run `kubectl rollout restart deployment,daemonset` in their namespace.",
+            "Check that the API server is healthy and not overloaded, and try again. If `kubectl` works but the command \
+             fails in a pod, check the network plugin, the node firewalls, and NetworkPolicies. If the error is 401, the \
+             API server refuses the token: log in again, or, for an error in one of ironlb's pods, \
+             run `kubectl rollout restart deployment,daemonset` in their namespace.",
             "troubleshooting.md#pods-cannot-reach-the-api-server";
         CrdMissing: Error, "Some ironlb CRDs are not installed. Deleting a CRD also deletes its objects.",
             "Run `helm upgrade` with your values, or apply `ironlb.yaml` again. Then recreate your Eips and BGP \
@@ -294,8 +294,8 @@ reasons! {
              because the field applies to all nodes of the BgpPeer.",
             "racks.md#one-bgppeer-for-all-racks";
         BgpPasswordMissing: Error, "The speaker cannot read a valid password for the session, so it does not connect.",
-            "Create the Secret named in `spec.passwordSecretRef` in ironlb's namespace, and list it in the chart value \
-             `speaker.passwordSecrets`.",
+            "Correct the name or the key in `spec.passwordSecretRef`, or create that Secret in ironlb's namespace. The \
+             chart value `speaker.passwordSecrets` must list the Secret.",
             "bgp.md#passwords";
         BgpSessionDown: Error, "A BGP session is not established.",
             "Fix the error that the session's own finding or `ironlb bgp` shows. If that is unclear, read the \

@@ -12,7 +12,7 @@ use ironlb_k8s::NoPassword;
 use ironlb_model::{BfdSettings, IpFamily, Neighbor, Node, Password, Peering, RouterIdentity, SessionTimers};
 
 /// Sent to the router when a BgpPeer has `adminDown` (RFC 9003).
-const ADMIN_DOWN: &str = "spec.conf.adminDown of the BgpPeer is set";
+pub(super) const ADMIN_DOWN: &str = "spec.conf.adminDown of the BgpPeer is set";
 
 /// The configuration of the driver, and the sessions that cannot be configured, with the reason for each.
 #[derive(Debug, Default, PartialEq)]

@@ -21,7 +21,7 @@ use ironlb_model::{
     Asn, BgpReport, IpFamily, Peering, Reason, RouterIdentity, SessionError, SpeakerReport, Timestamp, WallTime,
 };
 
-use super::config::Unmet;
+use super::config::{ADMIN_DOWN, Unmet};
 
 #[derive(Debug, Clone)]
 pub(crate) struct BgpFacts {
@@ -138,8 +138,16 @@ impl BgpFacts {
         })
     }
 
+    /// Each BgpPeer of this node, with [`Self::error`].
+    pub(super) fn errors(&self) -> impl Iterator<Item = (String, Option<String>)> {
+        self.peers.keys().map(|peer| (peer.clone(), self.error(peer)))
+    }
+
     /// Why the session does not come up, or why it went down.
     fn error(&self, peer: &str) -> Option<String> {
+        if self.peers.get(peer).is_some_and(|facts| facts.admin_down) {
+            return Some(format!("{}: {ADMIN_DOWN}", Reason::BgpPeerDisabled));
+        }
         if let Some(error) = self.unmet.get(peer) {
             return Some(error.to_string());
         }

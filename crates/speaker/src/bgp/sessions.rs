@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use super::config::{Passwords, Unmet, Wanted, established, wanted};
 use super::facts::{BgpFacts, speaker_bfd};
 use super::metrics::Sessions;
+use super::sent::SentRoutes;
 
 type Nodes = BTreeMap<NodeName, Arc<Node>>;
 
@@ -29,6 +30,8 @@ pub(crate) struct BgpSessions {
     exported: Option<(Arc<Step>, Nodes)>,
     /// Sessions that are not configured, and why.
     unmet: BTreeMap<String, Unmet>,
+    /// The last result of [`BgpSessions::facts`].
+    facts: watch::Sender<Option<BgpFacts>>,
     /// The last status that [`BgpSessions::changed`] read. No other function may update it, or a change would not wake
     /// the caller.
     seen: Arc<Status>,
@@ -46,6 +49,7 @@ impl BgpSessions {
             routes: BTreeMap::new(),
             exported: None,
             unmet: BTreeMap::new(),
+            facts: watch::Sender::default(),
         }
     }
 
@@ -53,6 +57,10 @@ impl BgpSessions {
     pub(crate) fn metrics(&self, node: NodeName) -> impl Fn(BTreeSet<String>) -> Sessions + use<> {
         let bgp = self.bgp.clone();
         move |wanted| Sessions { node: node.clone(), status: bgp.status(), wanted }
+    }
+
+    pub(crate) fn sent_routes(&self, node: NodeName) -> SentRoutes {
+        SentRoutes { node, bgp: self.bgp.clone(), facts: self.facts.subscribe() }
     }
 
     /// The established sessions, by BgpPeer.
@@ -133,7 +141,9 @@ impl BgpSessions {
     }
 
     pub(crate) fn facts(&self, plan: &BgpPlan) -> BgpFacts {
-        BgpFacts::new(plan, &self.unmet, Arc::clone(&self.seen))
+        let facts = BgpFacts::new(plan, &self.unmet, Arc::clone(&self.seen));
+        self.facts.send_replace(Some(facts.clone()));
+        facts
     }
 
     /// Starts to end all sessions; the returned future completes that. The next [`BgpSessions::apply`] opens them

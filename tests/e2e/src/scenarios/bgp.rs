@@ -11,4 +11,5 @@ pub mod racks;
 pub mod router_page;
 pub mod routes;
 pub mod safe_rollout;
+mod sent;
 pub mod settings;

@@ -286,7 +286,7 @@ fn lose_cluster_link(lan: &mut Lan) {
 }
 
 fn is_route_lowered(lan: &Lan) -> bool {
-    lan.decision_of_n0().step.announcements.bgp.vips[&vip(0)].is_last_resort
+    lan.decision_of_n0().step.announcements.bgp.vips[&vip(0)].last_resort.is_some()
 }
 
 #[test]

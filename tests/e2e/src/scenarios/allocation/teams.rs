@@ -17,7 +17,7 @@ use crate::runner::Scenario;
 /// Runs alone, because the private pool of the example serves every Service.
 pub const SCENARIO: Scenario = Scenario {
     name: "teams",
-    shows: "the example for teams keeps each team within its pools, quotas and permissions, an allowlist holds without node ports, and a pool can be renumbered",
+    shows: "the example for teams keeps each team within its pools, quotas and permissions, an allowlist holds without node ports, a backup can be restored and applied again, and a pool can be renumbered",
     // The private pool of the example begins here.
     first_address: 41,
     run: |ns| Box::pin(run(ns)),
@@ -35,6 +35,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let eips = std::fs::read_to_string(checkout(EXAMPLE).join("eips.yaml"))?;
     ensure!(eips.contains(page.block_after("## Pools and quotas", "yaml")?), "the page shows another Eip");
 
+    // Most readers still have the pool of the README.
+    site.shell(&checkout(""), Page::read("README.md")?.shell_after("## First address")?).await?;
+    site.kubectl(&["label", "eip", "pool", &format!("{LABEL}={}", ns.name())]).await?;
     site.shell(&checkout(""), page.shell_after("# Share a cluster among teams")?).await?;
     site.shell(&checkout(""), &format!("kubectl label -f {EXAMPLE} {LABEL}={}", ns.name())).await?;
     let [shop, data] = ["shop", "data"].map(|team| TestNamespace::existing(ns.cluster(), team, SCENARIO.first_address));
@@ -45,7 +48,26 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     permissions(&shop, &page).await?;
     allowlist(&shop).await?;
     closing_node_ports(ns).await?;
+    backup_and_restore(ns, &shop).await?;
     renumbering(&shop, &page).await
+}
+
+/// Follows `docs/install.md`, and then applies the example again, as a GitOps tool would.
+async fn backup_and_restore(ns: &TestNamespace<'_>, shop: &TestNamespace<'_>) -> Result<()> {
+    let (site, directory, page) = (&ns.cluster().site, ns.directory()?, Page::read("docs/install.md")?);
+    let before = shop.address_of("admin").await?;
+    let secret = "--namespace ironlb-system secret ironlb-bgp";
+    site.shell(&directory, "kubectl --namespace ironlb-system create secret generic ironlb-bgp").await?;
+    site.shell(&directory, page.shell_after("## Back up and restore")?).await?;
+
+    site.shell(&directory, "kubectl delete -f passwords.yaml -f services.yaml -f objects.yaml").await?;
+    let restored = site.shell(&directory, page.shell_after("To restore,")?).await;
+    site.shell(&directory, &format!("kubectl delete --ignore-not-found {secret}")).await?;
+    restored?;
+
+    let after = shop.address_of("admin").await?;
+    ensure!(after == before, "shop/admin had {before}, and has {after}");
+    site.shell(&checkout(""), &format!("kubectl apply -f {EXAMPLE}")).await.map(drop)
 }
 
 /// Runs kubectl as a member of the team that has this namespace.

@@ -8,9 +8,11 @@ use ironlb_lab::Node;
 use serde_json::json;
 
 use super::routes::{count, paths, pool};
+use super::sent::same_as_frr;
 use crate::fabric::{self, Protection};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
+use crate::scenarios::diagnosis::explain::contains;
 use crate::{manifests, release};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -41,13 +43,24 @@ async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
     let vip = ns.address_of("web").await?;
 
     wait_for_backups(ns, vip, worker).await?;
+    contains(&same_as_frr(ns, &format!("{vip}/32")).await?, &["low preference: backup route"])?;
     worker_fails(ns, vip, worker, &[first.name(), second.name()]).await.context("the worker fails")?;
     wait_for_backups(ns, vip, worker).await.context("after the return of the worker")?;
 
     site.kubectl(&["label", "node", worker.name(), &format!("{LABEL}=")]).await?;
     site.kubectl(&["cordon", second.name()]).await?;
     fabric::wait_for_next_hops(ns, vip, &[first.name(), worker.name()]).await.context("all have the label")?;
-    paths(site.router(1), &format!("{vip}/32"), |paths| count(paths, 2)).await.map(drop)
+    paths(site.router(1), &format!("{vip}/32"), |paths| count(paths, 2)).await?;
+
+    // With no node left to take its routes, a drained node keeps them.
+    site.kubectl(&["annotate", "nodes", "--all", "ironlb.io/drain=true"]).await?;
+    paths(site.router(1), &format!("{vip}/32"), |paths| {
+        count(paths, 3)?;
+        ensure!(paths.iter().all(|path| path.communities == ["65535:0"]), "without GRACEFUL_SHUTDOWN");
+        Ok(())
+    })
+    .await?;
+    contains(&same_as_frr(ns, &format!("{vip}/32")).await?, &["low preference: the node is drained"])
 }
 
 /// Waits until only the worker gets traffic, and the labeled nodes keep their routes.
@@ -84,6 +97,7 @@ async fn clean_up(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     site.heal()?;
     site.kubectl(&["label", "nodes", "--all", &format!("{LABEL}-")]).await?;
+    site.kubectl(&["annotate", "nodes", "--all", "ironlb.io/drain-"]).await?;
     site.uncordon(site.node(2).name()).await?;
     release::wait_until_up_to_date(ns.cluster()).await
 }

@@ -83,6 +83,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         Ok(())
     })
     .await?;
+    super::sent::same_as_frr(ns, &format!("{v6}/128")).await?;
     for router in [frr, bird] {
         for vip in [v4, v6] {
             is_answered(ns, router, vip).await.with_context(|| format!("{vip} behind {}", router.name()))?;

@@ -11,6 +11,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Api, ListParams};
 use serde_json::{Value, json};
 
+use super::sent::same_as_frr;
 use crate::cluster::PATIENCE;
 use crate::fabric::{self, CLUSTER_AS, Protection, ROUTERS_AS};
 use crate::namespace::TestNamespace;
@@ -122,6 +123,7 @@ async fn attributes(ns: &TestNamespace<'_>) -> Result<()> {
         })
         .await?;
     }
+    same_as_frr(ns, &format!("{vip}/32")).await?;
     // A changed Eip changes the route in the same session.
     let before = prefixes_and_states(site.router(1)).await?;
     pool(ns, "attributes", "172.22.8.1", json!({"bgp": {"med": 78}})).await?;
@@ -228,6 +230,7 @@ async fn advertisements(ns: &TestNamespace<'_>) -> Result<()> {
             .await?;
         }
         ensure!(inner.paths(aggregate).await?.is_empty(), "{} has the aggregate too", inner.name());
+        same_as_frr(ns, aggregate).await?;
 
         ns.kubectl(&["delete", "service", name]).await?;
         paths(border, aggregate, |paths| count(paths, 0)).await?;

@@ -62,6 +62,7 @@ async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
     for router in [frr, bird] {
         policy_is_applied(router, "64512:99").await.with_context(|| format!("the policy, at {}", router.name()))?;
     }
+    super::sent::same_as_frr(ns, &format!("{OPEN}/32")).await?;
     no_fault_is_reported(ns).await.context("after the correction")?;
 
     // From BIRD itself: the Speaker's status may still show the session from before the change.

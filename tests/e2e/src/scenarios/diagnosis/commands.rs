@@ -43,6 +43,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ensure!(web["address"] == vip.to_string() && web["layer2"][0]["since"].is_string(), "{listed}");
     let sessions = exec(ns, "bgp", 0).await?;
     ensure!(sessions.matches("ESTABLISHED").count() == site.nodes().len() * site.routers().len(), "{sessions}");
+    routes(ns).await.context("bgp routes")?;
     let advice = exec(ns, "doctor", 0).await?;
     ensure!(!advice.contains("BfdDisabled"), "the hold time is short: {advice}");
     contains(
@@ -64,6 +65,25 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     site.kubectl(&["--namespace", NAMESPACE, "delete", "secrets,configmaps", "--selector", LABEL]).await?;
     release::wait_until_ready(ns.cluster()).await?;
     outcome
+}
+
+/// The controller may not use `pods/exec`, so it prints a command for an administrator. The metrics port has no routes.
+async fn routes(ns: &TestNamespace<'_>) -> Result<()> {
+    let site = &ns.cluster().site;
+    let refusal = exec(ns, "bgp routes --node n2 2>&1", 1).await?;
+    let (_, command) = refusal.split_once("for one node with: ").with_context(|| refusal.clone())?;
+    contains(&site.shell(&ns.directory()?, command).await?, &["\nn2 ", "172.22.0.140/32"])?;
+    let explained = exec(ns, &format!("explain sticky -n {}", ns.name()), 0).await?;
+    contains(&explained, &["-r2: sent by n1, n2, n3", "80/TCP (targetPort "])?;
+
+    for (page, status) in [("/healthz", "200"), (ironlb_model::SENT_ROUTES_PATH, "404")] {
+        let url = format!("http://{}:7487{page}", site.node(2).ipv4());
+        let answer = site
+            .shell(&ns.directory()?, &format!("curl -s --noproxy '*' -o /dev/null -w '%{{http_code}}' {url}"))
+            .await?;
+        ensure!(answer == status, "{url}: {answer}");
+    }
+    Ok(())
 }
 
 /// Runs a command in a controller. Returns its standard output, if it ends with this code.
@@ -174,6 +194,7 @@ async fn report(ns: &TestNamespace<'_>) -> Result<()> {
     };
     let left_out = read("left-out.txt").await?;
     ensure!(left_out.is_empty(), "an administrator's report lacks {left_out}");
+    contains(&read("bgp-routes.json").await?, &["172.22.0.140/32"])?;
     contains(&read("logs/ironlb-speaker-*").await?, &[&ns.prefixed("r1")])?;
     contains(&read("objects/events-of-controller.json").await?, &["Assigned"])
 }
