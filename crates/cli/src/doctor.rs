@@ -60,7 +60,10 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let findings = match notify_if_slow(read(&args.connection, &clients), notify).await {
         Ok(facts) => {
             let read_again = async |pause: Duration| {
-                eprintln!("The controller has not written a new address yet; checking again in {} s.", pause.as_secs());
+                eprintln!(
+                    "A new address is not written yet, perhaps because an Eip has just changed; checking again in {} s.",
+                    pause.as_secs()
+                );
                 tokio::time::sleep(pause).await;
                 ClusterFacts::read(&args.connection, &clients, EndpointsOf::All).await
             };

@@ -72,10 +72,11 @@ pub fn incomplete_source_ranges(service: &Service, is_served: bool) -> Option<St
 /// A warning if the Service has an allowlist, and node ports to which that does not apply.
 #[must_use]
 pub fn open_node_ports(service: &Service) -> Option<&'static str> {
-    let restricts_clients = || service.families.iter().any(|family| !service.admits_all_clients(*family));
+    let restricts_clients =
+        || service.families.iter().any(|family| !service.admits_all_clients(*family) || service.is_closed(*family));
     (service.is_load_balancer && service.has_node_ports && restricts_clients()).then_some(
-        "its node ports bypass loadBalancerSourceRanges, so they admit every client that reaches a node; unless a proxy \
-         uses them, set spec.allocateLoadBalancerNodePorts: false and remove the nodePort of each port, also in the \
+        "the Service's node ports bypass loadBalancerSourceRanges, and admit every client that reaches a node; unless a \
+         proxy uses them, set spec.allocateLoadBalancerNodePorts: false and remove the nodePort of each port, also in the \
          manifest (docs/services.md#node-ports-bypass-the-allowlist)",
     )
 }

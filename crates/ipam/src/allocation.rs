@@ -328,14 +328,18 @@ impl<'a> Allocation<'a> {
         if let Some(shared) = self.allocate_shared(service, need) {
             return Some(shared);
         }
-        if self.precedence.must_wait(service, self.overlay) {
+        let must_wait = self.precedence.must_wait(service, self.overlay);
+        // A running Service that lacks a family goes on showing why, or each edit of an Eip would cause two writes.
+        let shows_refusal = service.has_address() && need.tries.failed.is_empty();
+        if must_wait && !shows_refusal {
             return None;
         }
         if let Some(cause) = &need.ruled_out {
             return Some(Err(RefusalCause::clone(cause)));
         }
         let untried = self.allocate_untried(service, need)?;
-        Some(untried.or_else(|cause| self.retry_failed(service, need).ok_or(cause)))
+        let outcome = untried.or_else(|cause| self.retry_failed(service, need).ok_or(cause));
+        (!must_wait || outcome.is_err()).then_some(outcome)
     }
 
     /// The Eips from which the Service can get an address for this need now, without a request.

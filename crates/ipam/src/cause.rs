@@ -80,9 +80,9 @@ pub enum RefusalCause {
     QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
     /// The Eip has no address of this family.
     WrongFamily { eip: EipName, family: IpFamily },
-    /// The Service's address `first`, which is in `eip`, is not from the default or plain Eips that are offered to it.
-    /// `only_lacks_default` is true if `eip` has no selectors, and a default Eip has the family.
-    SecondFamilyRuledOut { family: IpFamily, first: IpAddr, eip: Option<EipName>, only_lacks_default: bool },
+    /// The Service's address `first` is not from the default or plain Eips that are offered to it. `eip` is its Eip, with
+    /// the reason why that is not among them.
+    SecondFamilyRuledOut { family: IpFamily, first: IpAddr, eip: Option<(EipName, OtherStep)> },
     /// The Service's request cannot be read. `problem` names the wrong entry.
     RequestUnreadable { problem: String },
     /// The requested address is of a family that the Service does not have.
@@ -176,6 +176,17 @@ pub enum RefusalCause {
     SecondFamilyMissing { family: IpFamily, because: Box<Self> },
 }
 
+/// Why the Eip of a Service's first address is not in the step that would give the second one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OtherStep {
+    /// It is disabled or being deleted.
+    SwitchedOff,
+    OnRequestOnly,
+    NotSelecting,
+    NotDefault,
+    OtherProtocol,
+}
+
 /// Why a sharing key gave a Service no address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NotShared {
@@ -242,6 +253,11 @@ impl RefusalCause {
             Self::VipInExternalIps { .. } | Self::ExternalIpTaken { .. } => Reason::ExternalIpConflict,
             Self::SecondFamilyMissing { because, .. } => because.reason(),
         }
+    }
+
+    /// True if a change of the Service's other address ends this cause.
+    pub(crate) fn follows_first_address(&self) -> bool {
+        matches!(self, Self::SecondFamilyRuledOut { .. })
     }
 
     /// True if the reason is about one of these held addresses.

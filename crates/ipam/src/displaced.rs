@@ -13,6 +13,7 @@ use ironlb_model::{EipIndex, IpFamily, RequestSource, Service, predecessor};
 
 use crate::allocation::Allocation;
 use crate::binding::{refuses, refuses_new_request};
+use crate::cause::RefusalCause;
 use crate::keep::{Need, displacement_cause};
 use crate::requested::names;
 use crate::taken::is_buggy;
@@ -30,7 +31,9 @@ pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict]
         let Some(service) = snapshot.services.get(&entry.service.id) else { continue };
         let verdict = &mut entry.verdict;
         // A refusal has its own fixes, and the command could be refused for the same cause.
-        let command = suggestions.make_advice(service, verdict).filter(|_| verdict.unmet.is_empty());
+        let command = suggestions
+            .make_advice(service, verdict)
+            .filter(|_| verdict.unmet.iter().all(RefusalCause::follows_first_address));
         let advice = [verdict.advice.take(), warning_about_several(verdict), command];
         verdict.advice = advice.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
     }

@@ -71,7 +71,7 @@ mod tries;
 mod verdict;
 
 pub use allocatable::AllocatablePools;
-pub use cause::{NotShared, OtherService, RefusalCause, how_to_add_ranges};
+pub use cause::{NotShared, OtherService, OtherStep, RefusalCause, how_to_add_ranges};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use deleted::DeletedServices;
 pub use eip_wait::{EIP_WAIT, EipWait, LONGEST_EIP_WAIT};

@@ -172,8 +172,8 @@ impl<'a> Drafts<'a> {
             if is_last_pass {
                 verdict.over_quota.extend(needs.iter().filter_map(|need| allocation.lost_to_quota(service, need)));
                 complete_verdict(verdict, service, needs.drain(..));
-                // The wait causes no write, and delays no other address of the Service.
-                verdict.is_postponed |= is_waiting && verdict.vips.iter().all(|vip| !vip.is_new);
+                // The wait must not delay the marks of an address that the Service has, such as `hidden`.
+                verdict.is_postponed |= is_waiting && verdict.vips.is_empty();
                 // The status of a contended Service is not written yet, so its new addresses are only reserved.
                 if allocation.overlay.contended.contains_key(&service.id) {
                     verdict.vips.retain(|vip| !vip.is_new);
@@ -230,6 +230,9 @@ fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterat
             None => {}
         }
     }
+
+    // The cause of the first address comes first, because the other family depends on it.
+    verdict.unmet.sort_by_key(RefusalCause::follows_first_address);
 
     // Kept addresses come first, in the order of the status. New ones follow in the order of the Service's families.
     let families = wanted_families(service);

@@ -9,7 +9,7 @@ use ironlb_model::{
 
 use crate::allocatable::{AllocatablePools, nodes_by_address_count};
 use crate::binding::{by_priority, is_bound, matches_namespace, matches_service, refuses, refuses_new_request};
-use crate::cause::RefusalCause;
+use crate::cause::{OtherStep, RefusalCause};
 use crate::in_use::User;
 use crate::overlay::Overlay;
 use crate::requested::{has_changed_eip, names};
@@ -124,8 +124,10 @@ impl<'a> Precedence<'a> {
         (overlay.awaits_eips || awaits_namespace) && names(service).next().is_none()
     }
 
-    /// Error if no Eip is named or bound, and `first`, of the other family, is not from the step that would follow. If a
-    /// user has requested `first`, its Eip shows only by its selectors that the Service is private.
+    /// Error if a default or plain Eip would give this family, but the Service's address `first` is not from that step.
+    ///
+    /// A user may request an address of any Eip. So a requested address makes the Service private only if its Eip has
+    /// selectors, or is gone.
     pub(crate) fn check_second_family(
         &mut self,
         service: &'a Service,
@@ -134,26 +136,21 @@ impl<'a> Precedence<'a> {
         is_requested: bool,
     ) -> Result<(), RefusalCause> {
         let Ok(offers) = self.offers(service) else { return Ok(()) };
-        let offer = offers.last().map_or(Offer::Open, |(_, offer)| *offer);
+        let step = offers.last().map_or(Offer::Open, |(_, offer)| *offer);
         let own = self.pools.spanning(first);
-        let is_of_step = match offer {
-            Offer::Named | Offer::Bound => true,
-            Offer::Default => self.defaults_for(service).any(|eip| Some(eip) == own),
-            Offer::Protocol | Offer::Open => self.unbound_for(service).any(|eip| Some(eip) == own),
-        };
-        if is_of_step || (is_requested && own.is_some_and(|own| !self.bound.contains(&own))) {
+        let is_allowed = |own| offers.contains(&(own, step)) || (is_requested && !self.bound.contains(&own));
+        if step <= Offer::Bound || own.is_some_and(is_allowed) {
             return Ok(());
         }
 
-        let only_lacks_default = offer == Offer::Default
-            && own.is_some_and(|own| self.unbound.contains(&own))
-            && self.candidates(service, family).is_ok();
-        Err(RefusalCause::SecondFamilyRuledOut {
-            family,
-            first,
-            eip: own.map(|own| self.name(own)),
-            only_lacks_default,
-        })
+        let why = |own: EipIndex| match self.pools.eip(own) {
+            eip if !eip.auto_assign => OtherStep::OnRequestOnly,
+            _ if offers.contains(&(own, Offer::Bound)) => OtherStep::SwitchedOff,
+            eip if is_bound(eip) => OtherStep::NotSelecting,
+            _ if step == Offer::Default => OtherStep::NotDefault,
+            _ => OtherStep::OtherProtocol,
+        };
+        Err(RefusalCause::SecondFamilyRuledOut { family, first, eip: own.map(|own| (self.name(own), why(own))) })
     }
 
     /// Says which Eip keeps the Service from another one that has this family. `None` if there is no such other Eip, or

@@ -89,7 +89,7 @@ pub struct Verdict {
     /// OpenELB wrote on it.
     pub no_longer_ours: bool,
     /// True if the snapshot does not show the last write on this Service yet, or on one that must move together
-    /// with it. Also true while its move out of a corrected range, or the choice of its Eip, waits. Nothing is decided
+    /// with it. Also true while its move out of a corrected range, or the choice of its first Eip, waits. Nothing is decided
     /// until then.
     pub is_postponed: bool,
 }

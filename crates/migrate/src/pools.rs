@@ -347,8 +347,8 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     let Some(first) = pool.bgp.first() else {
         if pool.layer2.is_empty() {
             pool.spec.report_missing(
-                "no advertisement names this pool, so ironlb only allocates its addresses (bgp.enabled is false); if \
-                 they are in a subnet of the nodes and no other software announces them, set protocol: layer2 in the Eip",
+                "ironlb only allocates these addresses (bgp.enabled is false; in a subnet of the nodes, set protocol: \
+                 layer2 unless other software announces them), because no advertisement names this pool",
             );
             eip["bgp"]["enabled"] = false.into();
         }

@@ -96,7 +96,7 @@ pub fn first_step<'a>(cluster: &'a Snapshot, service: &Service) -> (u8, Vec<&'a 
     if bound.is_empty() && defaults.is_empty() {
         (4, step(&|eip| !has_selectors(eip)))
     } else if bound.iter().all(|eip| eip.disabled || eip.deleting) {
-        (3, defaults)
+        (3, defaults.into_iter().filter(|eip| !selects(eip)).collect())
     } else {
         (2, bound)
     }

@@ -21,8 +21,8 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Warnings {
-    /// The last Event of each Service, and when it is due again.
-    sent: BTreeMap<ServiceId, (Event, Timestamp)>,
+    /// The last Event of each Service with each reason, and when it is due again.
+    sent: BTreeMap<(ServiceId, Reason), (Event, Timestamp)>,
     sent_in_period: usize,
     /// A period begins with its first Event.
     period_end: Option<Timestamp>,
@@ -45,9 +45,13 @@ impl Warnings {
         let mut events = Vec::new();
         let mut resume_at = None;
         let ignored = ignored_fields(snapshot);
-        for entry in &plan.services {
-            let id = &entry.service.id;
-            let Some(event) = warning(entry, ignored.get(id).copied(), snapshot) else { continue };
+        let all = plan.services.iter().flat_map(|entry| {
+            let of_service = warnings_of(entry, ignored.get(&entry.service.id).copied(), snapshot);
+            of_service.into_iter().filter_map(move |(reason, message)| Some((&entry.service, reason, message?)))
+        });
+        for (service, reason, message) in all {
+            let id = &(service.id.clone(), reason);
+            let event = event(service, EventType::Warning, reason, message);
 
             let recent = before.remove(id).filter(|(last, due)| *last == event && *due > now);
             if let Some(recent) = recent {
@@ -79,22 +83,17 @@ fn ignored_fields(snapshot: &Snapshot) -> BTreeMap<&ServiceId, &Issue> {
     ignored
 }
 
-fn warning(entry: &ServiceVerdict, ignored: Option<&Issue>, snapshot: &Snapshot) -> Option<Event> {
-    let service = &entry.service;
-    if let Err(why) = entry.verdict.ours {
-        let message = format!("ironlb does not serve this Service, because {}", how_to_opt_in(service, why, snapshot)?);
-        return Some(event(service, EventType::Warning, Reason::NotServed, message));
-    }
-    // A Service gets one warning at a time, and this one concerns its security.
-    if let Some(message) = incomplete_source_ranges(service, entry.verdict.is_served_alone()) {
-        return Some(event(service, EventType::Warning, Reason::SourceRangesIncomplete, message));
-    }
-    // Node ports may be open on purpose and for good, so their warning must not hide another one.
-    if let Some(issue) = ignored {
-        return Some(event(service, EventType::Warning, Reason::FieldIgnored, issue.text()));
-    }
-    let message = open_node_ports(service)?.to_owned();
-    Some(event(service, EventType::Warning, Reason::NodePortsBypassAllowlist, message))
+/// The message for each reason, if it applies.
+fn warnings_of(entry: &ServiceVerdict, ignored: Option<&Issue>, snapshot: &Snapshot) -> [(Reason, Option<String>); 4] {
+    let ServiceVerdict { service, verdict } = entry;
+    let not_served = verdict.ours.err().and_then(|why| how_to_opt_in(service, why, snapshot));
+    let ours = verdict.ours.is_ok().then_some(service);
+    [
+        (Reason::NotServed, not_served.map(|why| format!("ironlb does not serve this Service, because {why}"))),
+        (Reason::SourceRangesIncomplete, ours.and_then(|one| incomplete_source_ranges(one, verdict.is_served_alone()))),
+        (Reason::NodePortsBypassAllowlist, ours.and_then(|one| open_node_ports(one)).map(str::to_owned)),
+        (Reason::FieldIgnored, ours.and(ignored).map(Issue::text)),
+    ]
 }
 
 #[cfg(test)]
@@ -225,12 +224,12 @@ mod tests {
     #[test]
     fn node_ports_beside_an_allowlist_get_one_event_and_no_condition() {
         for (range, has_node_ports, count) in
-            [("192.0.2.0/24", true, 1), ("192.0.2.0/24", false, 0), ("0.0.0.0/0", true, 0)]
+            [("192.0.2.0/24", true, 1), ("192.0.2.0/24", false, 0), ("0.0.0.0/0", true, 0), ("2001:db8::/32", true, 1)]
         {
             let service = service("n/s").with(|s| {
                 s.source_ranges = Some([range.parse().unwrap()].into());
                 s.unrestricted_families =
-                    range.ends_with("/0").then_some(ironlb_model::IpFamily::V4).into_iter().collect();
+                    (range != "192.0.2.0/24").then_some(ironlb_model::IpFamily::V4).into_iter().collect();
                 s.has_node_ports = has_node_ports;
             });
             let (mut now, mut memory) = (snapshot(&[eip("a", "10.0.0.1")], &[service]), memory());

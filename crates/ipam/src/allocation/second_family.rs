@@ -39,10 +39,9 @@ impl<'a> Allocation<'a> {
                 first.retain(|address| !need.replaces.contains(address));
                 continue;
             }
-            first.extend(need.requested.filter(|address| self.pools.spanning(*address).is_none()));
+            first.extend(need.requested);
             first.extend(need.remembered.filter(|address| {
-                (self.taken.is_free(*address) || need.requested == Some(*address))
-                    && self.precedence.refusal_while_waiting_for(service, *address).is_some()
+                self.taken.is_free(*address) && self.precedence.refusal_while_waiting_for(service, *address).is_some()
             }));
             // Only a sharing key can lead out of the step in the last pass.
             if need.is_open(Pass::Any) {

@@ -11,7 +11,7 @@ use ironlb_model::{
     EipName, FamilyPolicy, IpFamily, OptIn, Port, Product, Record, Service, ServiceId, Sharing, TrafficPolicy,
 };
 
-use super::{NotShared, OtherService, RefusalCause};
+use super::{NotShared, OtherService, OtherStep, RefusalCause};
 use crate::requested::wanted_families;
 
 impl fmt::Display for OtherService {
@@ -185,14 +185,26 @@ impl fmt::Display for RefusalCause {
             Self::WrongFamily { eip, family } => {
                 write!(f, "Eip {eip} has no {family} address; add a range to its spec.address, or {EIP_WITH_FAMILY}")
             }
-            Self::SecondFamilyRuledOut { family, first, eip, only_lacks_default } => {
-                let eip = eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"));
-                let other_fix = only_lacks_default.then(|| format!(", or make {eip} a default Eip too"));
+            Self::SecondFamilyRuledOut { family, first, eip } => {
+                let place = eip.as_ref().map_or("outside the ranges of all Eips".to_owned(), |(eip, why)| {
+                    let why = match why {
+                        OtherStep::SwitchedOff => "is disabled or being deleted",
+                        OtherStep::OnRequestOnly => "has spec.autoAssign: false",
+                        OtherStep::NotSelecting => "does not select this Service",
+                        OtherStep::NotDefault => "is not a default Eip",
+                        OtherStep::OtherProtocol => "has another protocol",
+                    };
+                    format!("in Eip {eip}, which {why}")
+                });
+                let other_fix = match eip {
+                    Some((eip, OtherStep::NotDefault)) => format!(", or make Eip {eip} a default Eip too"),
+                    _ => String::new(),
+                };
                 write!(
                     f,
-                    "{first} is in {eip}, and other Eips may be public, so they assign no {family} address \
-                     automatically; to get one anyway, request both addresses in annotation {ADDRESSES}{}",
-                    other_fix.unwrap_or_default()
+                    "{first} is {place}, so no {family} address is taken automatically from a default Eip or one without \
+                     selectors, which may be public; to get one anyway, request both addresses in annotation \
+                     {ADDRESSES}{other_fix}"
                 )
             }
             Self::RequestUnreadable { problem } => write!(
@@ -496,8 +508,8 @@ pub fn how_to_add_ranges(family: IpFamily) -> String {
     // The ipset of that mode cannot hold a /0, so kube-proxy drops every client. The halves turn off pod failover.
     let halves = family.choose("0.0.0.0/1 and 128.0.0.0/1", "::/1 and 8000::/1");
     format!(
-        "add the ranges of your clients (some Service proxies then admit all clients: see docs/services.md), or {all} to \
-         admit all (kube-proxy in IPVS mode before Kubernetes 1.34 needs {halves} instead)"
+        "add the ranges of your clients (with OVN-Kubernetes, Antrea or kube-router, read docs/services.md first), \
+         or {all} to admit all (kube-proxy in IPVS mode before Kubernetes 1.34 needs {halves} instead)"
     )
 }
 

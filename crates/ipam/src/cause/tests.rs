@@ -122,7 +122,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::HeldAgainstReservation { address, eip: eip(), index: 3 },
         RefusalCause::HeldInOtherEip { address, eip: Some(eip()), named: "old".into() },
         RefusalCause::WrongFamily { eip: eip(), family },
-        RefusalCause::SecondFamilyRuledOut { family, first: address, eip: Some(eip()), only_lacks_default: true },
+        RefusalCause::SecondFamilyRuledOut { family, first: address, eip: Some((eip(), OtherStep::NotDefault)) },
         RefusalCause::RequestUnreadable { problem: "\"10.0.0.300\" is not an IP address".to_owned() },
         RefusalCause::RequestWrongFamily { address },
         RefusalCause::RequestOutsideEip { address, eip: eip() },

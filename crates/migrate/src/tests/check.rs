@@ -136,7 +136,7 @@ fn node_ports_beside_an_allowlist_are_a_warning() {
 
         let lines = crate::check::node_ports(&Record::default().renewed(&site, None), &site);
 
-        assert!(lines.iter().all(|(_, text)| text.starts_with("Service a/x: its node ports bypass")));
+        assert!(lines.iter().all(|(_, text)| text.starts_with("Service a/x: the Service's node ports bypass")));
         assert_eq!(Vec::from_iter(lines.into_iter().map(|(severity, _)| severity)), wanted);
     }
 }

@@ -110,7 +110,12 @@ fn an_unrendered_file_is_refused() {
     ] {
         let converted = beside_complete((path, text));
 
-        assert_first(&converted, Level::Error, "is not rendered: render or decrypt it first");
+        let is_kustomize = format!("{path}{text}").to_lowercase().contains("kustomization");
+        assert_first(
+            &converted,
+            Level::Error,
+            if is_kustomize { "`kubectl kustomize`" } else { "render or decrypt it first" },
+        );
     }
 }
 

@@ -1,6 +1,6 @@
 //! Automatic assignment waits while an Eip or a Namespace may be on its way.
 
-use ironlb_model::{Eip, FamilyPolicy, Namespace, Service, ServiceId, Snapshot, Timestamp};
+use ironlb_model::{AnnouncedServices, Eip, FamilyPolicy, Namespace, Service, ServiceId, Snapshot, Timestamp};
 
 use crate::testing::*;
 
@@ -119,6 +119,29 @@ fn requests_reservations_and_restores_do_not_wait() {
 
         assert_eq!(held(&cluster), ips(&[PUBLIC]), "{name}");
         assert!(warnings(&steps).all(|event| !event.message.contains("IPv6")), "{name}");
+    }
+}
+
+#[test]
+fn wait_delays_no_mark_of_a_running_service_and_causes_no_write_by_itself() {
+    let running = service("n/s").dual(FamilyPolicy::PreferDualStack);
+    for (range, gains) in [(PRIVATE, false), ("10.0.0.1, fd00::1", true)] {
+        let mut cluster = snapshot(&[eip("a", PRIVATE)], std::slice::from_ref(&running));
+        let mut memory = memory();
+        settle(&mut cluster, &mut memory, seconds(0));
+
+        add(&mut cluster, eip("other", "10.5.0.1").for_namespace("m"));
+        assert!(settle(&mut cluster, &mut memory, seconds(5)).iter().all(|step| service_patches(step).is_empty()));
+
+        let hiding = eip("a", range)
+            .with(|e| (e.generation, e.announced_services) = (2, AnnouncedServices::Matching(Vec::new())));
+        add(&mut cluster, hiding);
+        settle(&mut cluster, &mut memory, seconds(10));
+        assert!(cluster.services[&running.id].past.marks(ip(PRIVATE)).is_hidden, "{range}");
+        assert_eq!(held(&cluster), ips(&[PRIVATE]), "{range}");
+
+        settle(&mut cluster, &mut memory, seconds(12));
+        assert_eq!(held(&cluster).len(), 1 + usize::from(gains), "{range}");
     }
 }
 

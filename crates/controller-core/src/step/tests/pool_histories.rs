@@ -221,7 +221,7 @@ impl History {
     /// The condition must have a cause. It may name the first address only if that rules the step out.
     fn may_wait(&self, service: &Service, family: IpFamily) -> bool {
         let message = service.shown_condition(ADDRESS_ASSIGNED).map_or("", |shown| &shown.message);
-        let blames_first = message.contains(&format!("{family} address automatically"));
+        let blames_first = message.contains(&format!("no {family} address is taken automatically"));
         message.contains("; ") && (!blames_first || self.is_ruled_out(service, family))
     }
 
@@ -232,13 +232,12 @@ impl History {
         let is_other = |address: &IpAddr| IpFamily::of(*address) != family;
 
         let is_awaited = |address: &IpAddr| {
-            let is_requested = service.requested.contains(address);
             let is_free = self.cluster.services.values().all(|other| !other.has_in_status(*address));
             let is_unavailable = eip_of(*address).is_none_or(|eip| eip.disabled || eip.deleting || eip.withholds);
-            !service.addresses().any(|held| is_other(&held)) && is_unavailable && (is_free || is_requested)
+            !service.addresses().any(|held| is_other(&held)) && is_unavailable && is_free
         };
         let awaited = service.past.record.all().filter(is_awaited);
-        let requested = service.requested.iter().copied().filter(|address| eip_of(*address).is_none());
+        let requested = service.requested.iter().copied();
 
         let mut first = service.addresses().chain(awaited).chain(requested).filter(is_other);
         step > 2

@@ -191,6 +191,7 @@ fn default_and_plain_eips_give_the_second_family_only_beside_an_address_of_their
     for (name, eips, services, want) in [
         ("its Eip is gone", vec![], vec![running()], [false; 2]),
         ("its Eip is disabled", vec![disabled()], vec![running()], [false; 2]),
+        ("its Eip is disabled, and a default", vec![disabled().default_eip()], vec![running()], [false; 2]),
         ("its Eip no longer selects it", vec![unselecting()], vec![running()], [false; 2]),
         ("its Eip serves on request", vec![on_request()], vec![running()], [false; 2]),
         ("its Eip is plain", vec![plain_v4()], vec![running()], [false, true]),
@@ -204,7 +205,9 @@ fn default_and_plain_eips_give_the_second_family_only_beside_an_address_of_their
         ("request to an Eip of others", vec![unselecting()], vec![new().requested(&[V4])], [false; 2]),
         ("request to an Eip on request", vec![on_request()], vec![new().requested(&[V4])], [true; 2]),
         ("request to a plain Eip", vec![plain_v4()], vec![new().requested(&[V4])], [true; 2]),
-        ("refused request", vec![unselecting()], vec![holder(), new().requested(&[V4])], [true; 2]),
+        ("refused request", vec![unselecting()], vec![holder(), new().requested(&[V4])], [false; 2]),
+        ("request to its disabled Eip", vec![disabled()], vec![new().requested(&[V4])], [false; 2]),
+        ("refused request to a plain Eip", vec![plain_v4()], vec![holder(), new().requested(&[V4])], [true; 2]),
         ("reservation", vec![on_request().reserve(V4, for_service("n/s"))], vec![new()], [true; 2]),
         ("reservation among others", vec![unselecting().reserve(V4, for_service("n/s"))], vec![new()], [false; 2]),
         ("externalIPs", vec![on_request()], vec![new().with(|s| s.external_ips = ips(&[V4]))], [true; 2]),
