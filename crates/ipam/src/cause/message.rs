@@ -309,9 +309,11 @@ impl fmt::Display for RefusalCause {
                 f,
                 "the status lists {address}, and {other} serves this Service, so ironlb does not change or announce \
                  the address; {}to take it over from {}, follow the migration guide",
-                (!uncovered.is_empty())
-                    .then(|| format!("{} would stop in a migration, for lack of an Eip; ", listed(uncovered)))
-                    .unwrap_or_default(),
+                if uncovered.is_empty() {
+                    String::new()
+                } else {
+                    format!("{} would stop in a migration, for lack of an Eip; ", listed(uncovered))
+                },
                 other.product.name()
             ),
             Self::HeldByOther { service, address, by: None, .. } => write!(
