@@ -22,7 +22,7 @@ use crate::cluster::{Connection, Unreachable, heading};
 use crate::facts::ClusterFacts;
 use crate::output::Output;
 
-pub(crate) use self::findings::{Findings, NOT_KNOWN};
+pub(crate) use self::findings::Findings;
 
 /// Chosen: twice the timeout of a request. A silent API server costs minutes, and users would give up before.
 const NOTICE_AFTER: Duration = Duration::from_secs(8);

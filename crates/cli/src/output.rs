@@ -14,6 +14,9 @@ use crate::docs::with_links;
 use crate::table::Table;
 use crate::tone::Tone;
 
+/// The exit code if something could not be checked and no error was found. 2 is a wrong command line.
+pub(crate) const NOT_KNOWN: u8 = 3;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Output {
     /// Human-readable text.

@@ -25,9 +25,9 @@ use serde_json::Value;
 
 use self::wait::wait;
 use crate::cluster::{Connection, Running, Unreachable, heading};
-use crate::doctor::{NOT_KNOWN, examine};
+use crate::doctor::examine;
 use crate::facts::ClusterFacts;
-use crate::output::{Output, Screen, escaped};
+use crate::output::{NOT_KNOWN, Output, Screen, escaped};
 use crate::table::{MAX_LISTED, Table, with_rest};
 use crate::tone::Tone;
 

@@ -13,8 +13,7 @@ use kube::Client;
 use serde_json::{Value, json};
 
 use crate::cluster::Connection;
-use crate::doctor::NOT_KNOWN;
-use crate::output::{Output, Screen};
+use crate::output::{NOT_KNOWN, Output, Screen};
 use crate::table::Table;
 use crate::tone::Tone;
 

@@ -7,11 +7,8 @@ use ironlb_model::{Reason, Severity};
 use serde_json::{Value, json};
 
 use super::comparisons;
-use crate::output::Screen;
+use crate::output::{NOT_KNOWN, Screen};
 use crate::tone::Tone;
-
-/// The exit code if something could not be checked and no error was found. 2 is a wrong command line.
-pub(crate) const NOT_KNOWN: u8 = 3;
 
 /// How far the connection test got.
 #[derive(Debug, Clone, Default)]

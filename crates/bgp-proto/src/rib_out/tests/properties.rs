@@ -123,6 +123,29 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 type Next = fn(&mut RibOut, u16) -> Option<(Vec<u8>, Sent)>;
 
+/// The list for users must also be right while a slow peer lacks some of the desired routes.
+fn assert_listed_as_received(rib: &RibOut, peer: &ModelPeer) -> Result<(), TestCaseError> {
+    let sent = rib.sent().expect("a session");
+    prop_assert!(sent.iter().map(|route| (route.prefix, route.path_id)).eq(peer.table.keys().copied()));
+    for (route, received) in sent.iter().zip(peer.table.values()) {
+        let listed = &route.attributes;
+        prop_assert_eq!(Some(listed.next_hop), received.next_hop);
+        prop_assert_eq!(listed.link_local_next_hop, received.link_local.map(Into::into));
+        prop_assert_eq!(
+            (&listed.as_path, listed.med, listed.local_pref),
+            (&received.path, received.med, received.local_pref)
+        );
+        prop_assert_eq!(
+            &listed.communities,
+            &Vec::from_iter(received.communities.iter().map(|low| format!("0:{low}")))
+        );
+        prop_assert_eq!(listed.large_communities.len(), received.large.len());
+        let extended = listed.extended_communities.len() + usize::from(listed.link_bandwidth.is_some());
+        prop_assert_eq!(extended, received.extended.len());
+    }
+    Ok(())
+}
+
 /// Applies all steps. Then compares the peer's table with the desired routes.
 fn run(
     session: &Negotiated,
@@ -164,6 +187,10 @@ fn run(
         // The memory depends only on the number of desired routes and of routes that the peer still has.
         prop_assert!(rib.pending() <= desired.len() + peer.table.len());
         prop_assert!(rib.entries.len() <= desired.len() + peer.table.len());
+        // During a route refresh, it is unknown what the peer has.
+        if !refreshed {
+            assert_listed_as_received(&rib, &peer)?;
+        }
     }
     for (message, _) in std::iter::from_fn(|| next(&mut rib, limit)).take(1000) {
         peer.read(&message, limit);

@@ -46,7 +46,7 @@ async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
 
         let last = wait(Duration::from_secs(timeout), read).await;
 
-        assert_eq!(last.map_or(NOT_KNOWN, |(_, gate)| gate.awaited.exit_code()), code, "{looks}");
+        assert_eq!(last.map_or(crate::output::NOT_KNOWN, |(_, gate)| gate.awaited.exit_code()), code, "{looks}");
         assert_eq!(rest.next(), None, "{looks}");
     }
 }
