@@ -113,7 +113,7 @@ impl Session {
 #[derive(Debug, Clone, Default)]
 struct Sets {
     by_attributes: BTreeMap<(IpFamily, Arc<EncodedAttributes>), AttributesId>,
-    /// The last value is the one that was encoded.
+    /// Each entry also has the attributes from which it was encoded, for [`RibOut::sent`].
     by_id: BTreeMap<AttributesId, (IpFamily, Arc<EncodedAttributes>, Arc<RouteAttributes>)>,
     last: u32,
 }

@@ -69,8 +69,8 @@ impl TelemetryArgs {
     }
 
     /// Starts the admin server on the unix socket and on the TCP address. Its tasks end with `shutdown`. One more task
-    /// pings the loops, and ends if a loop stays stuck. Every host can reach the TCP address, so that lacks the pages in
-    /// `only_on_socket`.
+    /// pings the loops, and ends if a loop stays stuck. The TCP address does not serve `only_on_socket`, because every
+    /// host can reach it.
     ///
     /// # Errors
     /// [`BindError`] if the unix socket cannot be bound. A TCP port in use is no error: the server waits for the port,

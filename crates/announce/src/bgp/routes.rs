@@ -49,7 +49,8 @@ impl LowPreference {
         {
             Some(Self { local_pref: 0, prepend: 2 * DRAINED_PREPEND, cause })
         } else if route.withdraw_at.is_some() {
-            let cause = drained.unwrap_or("the node is about to withdraw it, because other nodes are preferred");
+            let cause =
+                drained.unwrap_or("about to be withdrawn, because the node is cordoned or others are preferred");
             Some(Self { local_pref: 0, prepend: DRAINED_PREPEND, cause })
         } else {
             let cause = drained.or(route.is_backup.then_some("backup route of an excluded node"))?;

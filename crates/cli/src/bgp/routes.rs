@@ -1,14 +1,15 @@
 //! `ironlb bgp routes`: what each session has sent. Only the running speakers know that, so the command asks them.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{AddrParseError, IpAddr};
 use std::process::ExitCode;
 
 use anyhow::{anyhow, bail};
 use futures::{StreamExt, future, stream};
 use ironlb_k8s::client::WatchError;
-use ironlb_k8s::read_once::exec::{SPEAKER_CONTAINER, in_speaker, speaker_pods};
-use ironlb_model::{NodeName, SentAttributes, SentByNode, SentInSession, SentRoute};
+use ironlb_k8s::read_once::exec::{SPEAKER_CONTAINER, SpeakerPod, in_speaker, speaker_pods};
+use ironlb_k8s::read_once::speaker_statuses;
+use ironlb_model::{NodeName, Prefix, SentAttributes, SentByNode, SentInSession, SentRoute};
 use kube::Client;
 use serde_json::{Value, json};
 
@@ -23,6 +24,7 @@ const PARALLEL_NODES: usize = 16;
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Filter {
     /// Show only the prefixes that contain this IP address.
+    #[arg(value_parser = parse_address)]
     address: Option<IpAddr>,
 
     /// Show only the routes of this node.
@@ -32,6 +34,11 @@ pub(crate) struct Filter {
     /// Show only the routes that were sent to this BgpPeer.
     #[arg(long, value_name = "NAME")]
     peer: Option<String>,
+}
+
+/// Users also copy a prefix from the table.
+fn parse_address(text: &str) -> Result<IpAddr, AddrParseError> {
+    text.parse::<Prefix>().map(|prefix| prefix.addr()).or_else(|_| text.parse())
 }
 
 /// The answers of the speakers.
@@ -69,7 +76,7 @@ async fn ask_cluster(filter: &Filter, connection: &Connection) -> anyhow::Result
     let namespace = connection.settings(&clients.ordinary).await.trusted().own;
     let explain = |error: WatchError, pod: &str| match error {
         WatchError::Refused { code: 403, .. } => anyhow!(
-            "this command needs the permissions to list pods and to use pods/exec in namespace {namespace} ({error}). An \
+            "this command needs `list` on pods, and `get` and `create` on pods/exec, in namespace {namespace} ({error}). An \
              administrator can run it with the kubectl plugin, or for one node with: \
              kubectl -n {namespace} exec {pod} -c {SPEAKER_CONTAINER} -- ironlb bgp routes"
         ),
@@ -78,11 +85,19 @@ async fn ask_cluster(filter: &Filter, connection: &Connection) -> anyhow::Result
 
     let pods = speaker_pods(&clients.ordinary, &namespace).await;
     let mut pods = pods.map_err(|error| explain(error, "daemonset/ironlb-speaker"))?;
+    // Routers can keep the routes of a node whose speaker pod is gone.
+    let statuses = speaker_statuses(&clients.ordinary, &namespace).await.unwrap_or_default();
+    for session in super::sessions(&statuses) {
+        pods.entry(session.node.clone()).or_default();
+    }
     pods.retain(|node, _| filter.node.as_ref().is_none_or(|wanted| node.as_str() == wanted));
-    let Some(example) = pods.values().flatten().next().cloned() else {
+    if pods.is_empty() {
         let place = filter.node.as_ref().map_or_default(|node| format!(" on node {node}"));
         bail!("namespace {namespace} has no speaker pod{place}");
-    };
+    }
+
+    let example =
+        pods.values().flatten().find(|pod| pod.why_not_running.is_none()).map_or_default(|pod| pod.name.clone());
     ask(&clients.ordinary, &namespace, pods).await.map_err(|error| explain(error, &example))
 }
 
@@ -90,19 +105,21 @@ async fn ask_cluster(filter: &Filter, connection: &Connection) -> anyhow::Result
 pub(crate) async fn ask(
     client: &Client,
     namespace: &str,
-    pods: impl IntoIterator<Item = (NodeName, Vec<String>)>,
+    pods: impl IntoIterator<Item = (NodeName, Vec<SpeakerPod>)>,
 ) -> Result<Answers, WatchError> {
-    let ask_node = async |(node, pods): (NodeName, Vec<String>)| {
-        let ask_pod =
-            async |pod: &String| parse(pod, in_speaker(client, namespace, pod, &["ironlb", "sent-routes"]).await);
-        let replies: Result<Vec<_>, WatchError> = future::try_join_all(pods.iter().map(ask_pod)).await;
-        (node, replies)
+    let ask_pod = async |SpeakerPod { name, .. }: &SpeakerPod| {
+        parse(name, in_speaker(client, namespace, name, &["ironlb", "sent-routes"]).await)
+    };
+    let ask_node = async |(node, pods): (NodeName, Vec<SpeakerPod>)| {
+        let running = pods.iter().filter(|pod| pod.why_not_running.is_none());
+        let replies = future::try_join_all(running.map(ask_pod)).await;
+        (node, replies.map(|replies| of_announcing_pod(replies).unwrap_or_else(|| Err(why_no_speaker(&pods)))))
     };
 
     let mut answers = Answers::default();
     let mut replies = stream::iter(pods).map(ask_node).buffer_unordered(PARALLEL_NODES);
-    while let Some((node, replies)) = replies.next().await {
-        match of_announcing_pod(replies?) {
+    while let Some((node, reply)) = replies.next().await {
+        match reply? {
             Ok(sent) => answers.nodes.push(SentByNode { node: node.to_string(), ..sent }),
             Err(why) => _ = answers.unread.insert(node.to_string(), why),
         }
@@ -120,8 +137,11 @@ fn parse(pod: &str, output: Result<(Vec<u8>, Vec<u8>), WatchError>) -> Result<Re
         Err(error) => error.to_string(),
         Ok((page, errors)) => match (serde_json::from_slice(&page), String::from_utf8_lossy(&errors).lines().next()) {
             (Ok(sent), _) => return Ok(Ok(sent)),
-            (_, Some(line)) if line.contains("unrecognized subcommand") => "too old for this command".to_owned(),
+            (_, Some(line)) if line.contains("unrecognized subcommand") => {
+                "too old for this command; upgrade ironlb".to_owned()
+            }
             (_, Some(line)) => line.to_owned(),
+            (Err(_), None) if page.is_empty() => "no answer; it may be starting or exiting".to_owned(),
             (Err(error), None) => format!("cannot read its answer: {error}"),
         },
     };
@@ -129,13 +149,20 @@ fn parse(pod: &str, output: Result<(Vec<u8>, Vec<u8>), WatchError>) -> Result<Re
 }
 
 /// In a rollout, a node has two speakers. The one without sessions must not hide the one that has not answered.
-fn of_announcing_pod(replies: Vec<Reply>) -> Reply {
+fn of_announcing_pod(replies: Vec<Reply>) -> Option<Reply> {
     let rank = |reply: &Reply| match reply {
         Ok(sent) if sent.sessions.iter().any(|session| session.why_down.is_none()) => 3,
         Err(_) => 2,
         Ok(sent) => usize::from(!sent.sessions.is_empty()),
     };
-    replies.into_iter().max_by_key(rank).unwrap_or_else(|| Err("no speaker pod".to_owned()))
+    replies.into_iter().max_by_key(rank)
+}
+
+fn why_no_speaker(pods: &[SpeakerPod]) -> String {
+    match pods.first() {
+        Some(SpeakerPod { name, why_not_running: Some(why) }) => format!("pod {name} is not running ({why})"),
+        _ => "the node has no speaker pod".to_owned(),
+    }
 }
 
 impl Answers {
@@ -153,16 +180,20 @@ impl Answers {
     /// Every node and session has a row or a note, so that an empty list does not mislead.
     fn text(&self, filter: &Filter) -> Screen {
         let mut table = Table::new(&["NODE", "PEER", "PREFIX", "NEXT HOP", "AS PATH", "COMMUNITIES", "OTHER"]);
-        let mut has_rows = false;
+        let (mut has_rows, mut has_gaps) = (false, !self.unread.is_empty());
         let mut notes = Vec::new();
         for SentByNode { node, sessions } in &self.nodes {
             if sessions.is_empty() {
                 let with = filter.peer.as_ref().map_or_default(|peer| format!(" with BgpPeer {peer}"));
-                notes.push((Tone::Warning, format!("{node}: this speaker has no session{with}; see ironlb bgp")));
+                notes.push((
+                    Tone::Warning,
+                    format!("{node}: this speaker has no session{with}; ironlb bgp lists all sessions"),
+                ));
             }
             for SentInSession { peer, why_down, routes } in sessions {
                 if let Some(why) = why_down {
                     notes.push((Tone::Bad, format!("{node}: the session with {peer} is down: {why}")));
+                    has_gaps = true;
                 } else if routes.is_empty() {
                     let to =
                         filter.address.map_or_default(|address| format!(" to {address}; see ironlb explain {address}"));
@@ -180,11 +211,18 @@ impl Answers {
         }
         notes.extend(self.unread.iter().map(|(node, why)| (Tone::Bad, format!("{node}: routes unknown: {why}"))));
 
+        if has_gaps {
+            notes.push((
+                Tone::Plain,
+                "With graceful restart, a router can still have the routes of such a session.".to_owned(),
+            ));
+        }
+
         let mut screen = Screen::default();
         if has_rows {
             screen.table(&table);
         }
-        screen.section("No routes are listed for:", notes);
+        screen.section("Notes", notes);
         screen
     }
 

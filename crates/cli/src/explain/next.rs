@@ -131,7 +131,7 @@ fn missing_routes(page: &Page<'_>) -> Option<String> {
     let results = page.explanation.vips.iter().flat_map(|report| &report.peers).filter(|result| result.is_missing);
     let peers = BTreeSet::from_iter(results.flat_map(|result| &result.peers));
     (!peers.is_empty() && page.is_decided() && page.knows_speakers())
-        .then(|| format!("a route is missing at BgpPeer {}; the list of BGP peers says why", named(peers.iter())))
+        .then(|| format!("fix the causes under \"BGP peers\" to send the route to {}", named(peers.iter())))
 }
 
 fn failed_nodes(page: &Page<'_>) -> Option<String> {

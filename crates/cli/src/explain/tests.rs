@@ -279,11 +279,23 @@ fn each_bgp_peer_has_its_result_and_a_missing_route_is_the_next_step() {
         "to disabled: not sent, because the BgpPeer has spec.conf.adminDown",
         "to down: not sent, because no node has a session with it",
         "to six: not sent, because no session carries IPv4",
-        "to idle: not sent, because no node that has a session with it advertises the address",
-        "a route is missing at BgpPeer disabled, down, idle",
+        "to idle: not sent, because the nodes with a session do not advertise the address",
+        "fix the causes under \"BGP peers\" to send the route to disabled, down, idle",
     ] {
         assert!(text.contains(line), "{line}\n{text}");
     }
+
+    let aggregated: Vec<String> = all
+        .iter()
+        .map(|one| {
+            one.replace(
+                "10.0.0.1', protocol: bgp, bgp: {",
+                "10.0.0.0/24', protocol: bgp, bgp: {aggregationLength: 24, ",
+            )
+        })
+        .collect();
+    let text = page(&objects(&aggregated));
+    assert!(text.contains("to idle: not sent itself, but an aggregate may cover it"), "{text}");
 
     all.push(format!("{{kind: BgpConf, {API}, metadata: {{name: default}}, spec: {{as: 2, policy: p}}}}"));
     let text = page(&objects(&all));

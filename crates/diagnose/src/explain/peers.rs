@@ -74,10 +74,15 @@ fn result(
     let names = named(senders.iter().map(|node| &node.name));
     let has_policy =
         snapshot.bgp_confs.values().any(|conf| conf.local_config.as_ref().is_some_and(|own| own.policy.is_some()));
+    let mut for_peer = routes.advertisements.iter().filter(|one| one.allows(peer));
+    let has_aggregate =
+        announcers.causes.eip(vip).is_some_and(|eip| for_peer.any(|one| eip.aggregate(one, vip.address).is_some()));
     if senders.is_empty() {
-        let why = "no node that has a session with it advertises the address";
+        let why = "the nodes with a session do not advertise the address";
         if carrying.iter().any(|report| report.bgp.advertised_count > report.bgp.advertised.len() as u64) {
             Ok(format!("unknown, because the reports list only some addresses; see {command}"))
+        } else if has_aggregate {
+            Ok(format!("not sent itself, but an aggregate may cover it; see {command}"))
         } else if announcers.advertisers(vip.address).count() == 0 {
             // The condition `Announced` has the cause.
             Ok(format!("not sent, because {why}"))
@@ -86,6 +91,8 @@ fn result(
         }
     } else if has_policy {
         Ok(format!("sent by {names}, unless the policy rejects the route; see {command}"))
+    } else if has_aggregate {
+        Ok(format!("sent by {names}, and further nodes may send an aggregate; see {command}"))
     } else if senders.iter().any(|node| node.excluded) && senders.iter().any(|node| !node.excluded) {
         Ok(format!("sent by {names}; {command} shows which of these are backup routes"))
     } else {

@@ -312,7 +312,7 @@ impl fmt::Display for RefusalCause {
                 if uncovered.is_empty() {
                     String::new()
                 } else {
-                    format!("{} would stop in a migration, for lack of an Eip; ", listed(uncovered))
+                    format!("{} would stop in a migration, unless you add it to an Eip first; ", listed(uncovered))
                 },
                 other.product.name()
             ),

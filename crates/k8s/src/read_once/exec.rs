@@ -7,6 +7,7 @@ use ironlb_model::NodeName;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{AttachParams, ListParams};
 use kube::{Api, Client};
+use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::{POD_LABELS, raw};
@@ -18,24 +19,37 @@ pub const SPEAKER_CONTAINER: &str = "speaker";
 /// Chosen: an exec takes a second on a busy node, and a dead node must not keep the user waiting for the others.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Chosen: a million routes fit, and a node that has been taken over cannot exhaust the memory of a workstation.
-const MAX_OUTPUT: u64 = 256 << 20;
+/// In bytes. Chosen: 200,000 routes fit, and a node that has been taken over cannot exhaust the memory of a workstation.
+const MAX_OUTPUT: u64 = 64 << 20;
 
-/// The names of the speaker pods on each node. A rollout has two.
+/// A speaker pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SpeakerPod {
+    pub name: String,
+    /// The state of the speaker's container in the words of Kubernetes. `None` if it is running.
+    pub why_not_running: Option<String>,
+}
+
+/// The speaker pods on each node. A rollout has two.
 ///
 /// # Errors
 /// The API server refuses the list, or does not answer.
-pub async fn speaker_pods(client: &Client, namespace: &str) -> Result<BTreeMap<NodeName, Vec<String>>, WatchError> {
+pub async fn speaker_pods(client: &Client, namespace: &str) -> Result<BTreeMap<NodeName, Vec<SpeakerPod>>, WatchError> {
     let selection = ListParams::default().labels(&format!("{POD_LABELS},app.kubernetes.io/component=speaker"));
-    let place = |pod: serde_json::Value| {
-        Some((NodeName::from(pod["spec"]["nodeName"].as_str()?), pod["metadata"]["name"].as_str()?.to_owned()))
-    };
-
-    let mut pods: BTreeMap<NodeName, Vec<String>> = BTreeMap::new();
-    for (node, name) in raw::list(client, &format!("/api/v1/namespaces/{namespace}/pods"), selection, place).await? {
-        pods.entry(node).or_default().push(name);
+    let mut pods: BTreeMap<NodeName, Vec<SpeakerPod>> = BTreeMap::new();
+    for (node, pod) in raw::list(client, &format!("/api/v1/namespaces/{namespace}/pods"), selection, read_pod).await? {
+        pods.entry(node).or_default().push(pod);
     }
     Ok(pods)
+}
+
+fn read_pod(pod: Value) -> Option<(NodeName, SpeakerPod)> {
+    let mut containers = pod["status"]["containerStatuses"].as_array().into_iter().flatten();
+    let state = containers.find(|one| one["name"] == SPEAKER_CONTAINER).map_or(&Value::Null, |one| &one["state"]);
+    let reason = state["waiting"]["reason"].as_str().or(state["terminated"]["reason"].as_str());
+    let why_not_running = state["running"].is_null().then(|| reason.unwrap_or("Pending").to_owned());
+    let name = pod["metadata"]["name"].as_str()?.to_owned();
+    Some((pod["spec"]["nodeName"].as_str()?.into(), SpeakerPod { name, why_not_running }))
 }
 
 /// What the command has written to its standard output and to its standard error.
@@ -65,4 +79,26 @@ async fn read_all(stream: Option<impl AsyncRead + Unpin>) -> std::io::Result<Vec
         stream.take(MAX_OUTPUT).read_to_end(&mut bytes).await?;
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_pod_says_why_its_speaker_is_not_running() {
+        for (state, why) in [
+            (json!({"running": {}}), None),
+            (json!({"waiting": {"reason": "ErrImagePull"}}), Some("ErrImagePull")),
+            (json!({"terminated": {"reason": "Completed"}}), Some("Completed")),
+            (Value::Null, Some("Pending")),
+        ] {
+            let statuses = json!([{"name": "sidecar", "state": {"running": {}}}, {"name": "speaker", "state": state}]);
+            let pod = json!({"metadata": {"name": "a"}, "spec": {"nodeName": "n1"}, "status": {"containerStatuses": statuses}});
+
+            assert_eq!(read_pod(pod).unwrap().1.why_not_running.as_deref(), why);
+        }
+    }
 }

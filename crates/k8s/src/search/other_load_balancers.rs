@@ -56,8 +56,8 @@ pub async fn wait_for_removal(client: &Client, others: &[OtherLoadBalancer]) {
     }
 }
 
-/// False if an object of another kind shows this load balancer, or if the request fails.
-async fn is_gone<O>(client: &Client, other: &OtherLoadBalancer, counts: impl Fn(&O) -> bool) -> bool
+/// True if this load balancer was found by an object of this kind, and that object is gone or no longer `serves`.
+async fn is_gone<O>(client: &Client, other: &OtherLoadBalancer, serves: impl Fn(&O) -> bool) -> bool
 where
     O: Resource<DynamicType = (), Scope = NamespaceResourceScope>
         + Clone
@@ -67,7 +67,7 @@ where
 {
     let Some((namespace, name)) = recognize::place::<O>(other) else { return false };
     let list = answered(Api::<O>::namespaced(client.clone(), namespace).list(&by_name(name))).await;
-    list.is_ok_and(|list| !list.iter().any(counts))
+    list.is_ok_and(|list| !list.iter().any(serves))
 }
 
 /// What a search does if it lacks a permission.

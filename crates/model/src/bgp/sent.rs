@@ -21,7 +21,7 @@ pub struct SentByNode {
     pub sessions: Vec<SentInSession>,
 }
 
-/// One session, and the routes that its router has received.
+/// One session, and the routes that it has sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SentInSession {

@@ -12,7 +12,7 @@ use super::BgpFacts;
 pub(crate) struct SentRoutes {
     pub(super) node: NodeName,
     pub(super) bgp: Bgp,
-    /// They also have the sessions that cannot be configured.
+    /// The errors of all sessions, also of those that `bgp` lacks because they cannot be configured.
     pub(super) facts: watch::Receiver<Option<BgpFacts>>,
 }
 

@@ -36,7 +36,7 @@ fn each_route_has_a_row_and_each_gap_a_note() {
 
 #[test]
 fn address_finds_each_prefix_that_contains_it() {
-    let filter = Filter { address: "203.0.113.7".parse().ok(), peer: Some("leaf1".to_owned()), node: None };
+    let filter = Filter { address: parse_address("203.0.113.7/32").ok(), peer: Some("leaf1".to_owned()), node: None };
     let mut answers = answers();
 
     answers.retain(&filter);
@@ -47,19 +47,19 @@ fn address_finds_each_prefix_that_contains_it() {
 }
 
 #[test]
-fn in_a_rollout_the_pod_that_announces_counts() {
+fn in_a_rollout_the_answer_is_that_of_the_pod_that_announces() {
     let old = || parse("old", Ok((Vec::new(), b"error: unrecognized subcommand 'sent-routes'\n".to_vec()))).unwrap();
     let announcing = || Ok(speaker("n1", json!([up("leaf1", &[])])));
     let waiting = || Ok(speaker("n1", json!([down("leaf1")])));
-    let too_old = Err("pod old: too old for this command".to_owned());
+    let too_old = Err("pod old: too old for this command; upgrade ironlb".to_owned());
 
     for (mut replies, wanted) in [
         (vec![waiting(), announcing()], announcing()),
         (vec![old(), announcing()], announcing()),
         (vec![old(), waiting()], too_old),
     ] {
-        assert_eq!(of_announcing_pod(replies.clone()), wanted);
+        assert_eq!(of_announcing_pod(replies.clone()), Some(wanted.clone()));
         replies.reverse();
-        assert_eq!(of_announcing_pod(replies), wanted);
+        assert_eq!(of_announcing_pod(replies), Some(wanted));
     }
 }
