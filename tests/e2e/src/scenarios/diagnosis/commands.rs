@@ -71,7 +71,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 async fn routes(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     let refusal = exec(ns, "bgp routes --node n2 2>&1", 1).await?;
-    let (_, command) = refusal.split_once("for one node with: ").with_context(|| refusal.clone())?;
+    let advice = refusal.lines().find_map(|line| line.split_once("for one node with: "));
+    let (_, command) = advice.with_context(|| refusal.clone())?;
     contains(&site.shell(&ns.directory()?, command).await?, &["\nn2 ", "172.22.0.140/32"])?;
     let explained = exec(ns, &format!("explain sticky -n {}", ns.name()), 0).await?;
     contains(&explained, &["-r2: sent by n1, n2, n3", "80/TCP (targetPort "])?;
