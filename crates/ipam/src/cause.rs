@@ -80,8 +80,8 @@ pub enum RefusalCause {
     QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
     /// The Eip has no address of this family.
     WrongFamily { eip: EipName, family: IpFamily },
-    /// The Service's address `first` is not from the default or plain Eips that are offered to it. `eip` is its Eip, with
-    /// the reason why that is not among them.
+    /// The Service's address `first` is not from the default or plain Eips that are offered to it. `eip` is the Eip of
+    /// that address, and why it is not one of them.
     SecondFamilyRuledOut { family: IpFamily, first: IpAddr, eip: Option<(EipName, OtherStep)> },
     /// The Service's request cannot be read. `problem` names the wrong entry.
     RequestUnreadable { problem: String },

@@ -1,5 +1,5 @@
-//! The wait after a change of the Eips. A file changes one object after another, so a private Eip may be a moment behind
-//! a public one.
+//! The wait after a change of the Eips. kubectl applies the objects of a file one by one, so a private Eip may arrive
+//! just after a public one.
 
 use std::time::Duration;
 

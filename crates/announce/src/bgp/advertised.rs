@@ -36,8 +36,8 @@ pub struct VipRoute {
     /// True if this node is drained. Routers then prefer other routes. A plain cordon does not do that, because open
     /// connections do not survive a move to another subnet.
     pub is_drained: bool,
-    /// True if this node has the exclude label, and keeps the route only for a failure of a node without it. Routers
-    /// prefer the route of that node.
+    /// True if this node has the exclude label, and keeps the route in case an unlabeled node fails. Routers prefer
+    /// the route of that node.
     pub is_backup: bool,
     /// Why routers should use the route of this node only if they have no other.
     pub last_resort: Option<&'static str>,

@@ -33,7 +33,7 @@ enum Op {
     /// Creates the Service again from a backup, which has no status.
     RestoreService(usize),
     ToggleServiceLabel(usize),
-    /// A family that the Service may not get.
+    /// Switches between `PreferDualStack` and `RequireDualStack`, with which a missing family changes the reason.
     ToggleRequiredFamilies(usize),
     /// A problem that takes precedence over all notes.
     ToggleOpenElb,
