@@ -1,6 +1,7 @@
 //! A Service and its conditions.
 
 pub(crate) mod endpoints;
+mod example;
 pub(crate) mod past;
 pub(crate) mod record;
 pub(crate) mod reduced;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use ironlb_controller_core::{Action, Limits, Memory, step};
 use ironlb_ipam::{Overlay, plan};
 use ironlb_model::{
-    AddressRange, Announcement, Change, ConditionWrite, Eip, EipStatus, FamilyPolicy, IngressAddress, IpFamily, Labels,
-    Node, NodeName, OptIn, Pool, Port, Prefix, ResourceVersion, Service, ServiceId, ServicePatch, Sharing, ShortVec,
-    Snapshot, SpeakerReport, Timestamp, TrafficPolicy, Transport, WallTime,
+    AddressRange, Announcement, Change, ConditionWrite, Eip, EipStatus, IngressAddress, IpFamily, Labels, Node,
+    NodeName, OptIn, Pool, Port, Prefix, ResourceVersion, Service, ServiceId, ServicePatch, Sharing, Snapshot,
+    SpeakerReport, Timestamp, Transport, WallTime,
 };
 
 /// The size of a cluster.
@@ -199,44 +199,14 @@ fn eip(name: &str, range: AddressRange) -> Eip {
 fn service(id: ServiceId, eip: &str, created: i64) -> Service {
     Service {
         uid: id.to_string(),
-        version: ResourceVersion(1),
         created: WallTime(created),
-        deleting: false,
-        is_load_balancer: true,
-        load_balancer_class: None,
         opt_in: OptIn::OpenElb,
         wanted_eip: Some(eip.into()),
         wanted_protocol: Some(Announcement::Layer2),
-        requested: Vec::new(),
-        request_source: None,
-        eip_source: None,
-        overruled_request: None,
-        requested_unreadable: None,
-        past: Default::default(),
-        cluster_addresses: Box::default(),
-        external_ips: Vec::new(),
-        details: None,
-        families: [IpFamily::V4].into(),
-        family_policy: FamilyPolicy::SingleStack,
-        traffic_policy: TrafficPolicy::Cluster,
-        health_check_node_port: None,
-        is_always_announced: false,
-        has_affinity: false,
-        has_openelb_request: false,
-        port_names: Box::default(),
-        source_ranges: None,
-        unrestricted_families: Box::default(),
-        has_ranges_only_in_annotation: false,
-        has_node_ports: false,
-        proxied: None,
         ports: [80, 443].map(|number| Port { transport: Transport::Tcp, number }).into(),
         selector: [("app", id.name.as_str())].into(),
         labels: [("app", id.name.as_str())].into(),
-        eip_label: None,
-        has_openelb_finalizer: false,
-        ingress: ShortVec::new(),
-        status_writer: None,
-        id,
+        ..Service::example(id)
     }
 }
 

@@ -26,8 +26,8 @@ use ironlb_model::{
     ADDRESS_ASSIGNED, AddressRange, Announcement, Change, Condition, ConditionStatus, ConditionWrite, Eip, EipPatch,
     EipStatus, FamilyPolicy, IngressAddress, InterfaceName, IpFamily, Labels, MacAddr, Namespace, Node, NodeName,
     OptIn, Pool, Port, Prefix, Record, ReportedConflict, ReportedInterface, Reservation, Reservee, ResourceVersion,
-    Selector, Service, ServiceId, ServicePatch, Sharing, ShortVec, Snapshot, SpeakerReport, Timestamp, TrafficPolicy,
-    Transport, Trusted, WallTime, WithheldVip, successor,
+    Selector, Service, ServiceId, ServicePatch, Sharing, Snapshot, SpeakerReport, Timestamp, Transport, Trusted,
+    WallTime, WithheldVip, successor,
 };
 
 pub fn ip(text: &str) -> IpAddr {
@@ -59,47 +59,7 @@ pub fn seconds(seconds: u64) -> Timestamp {
 /// A Service that opted in by annotation: IPv4, TCP port 80, created at 0.
 pub fn service(id: &str) -> Service {
     let id = ServiceId::parse(id).unwrap_or_else(|| panic!("{id} is no namespace/name"));
-    Service {
-        uid: format!("uid-{id}"),
-        version: ResourceVersion(1),
-        created: WallTime(0),
-        deleting: false,
-        is_load_balancer: true,
-        load_balancer_class: None,
-        opt_in: OptIn::OpenElb,
-        wanted_eip: None,
-        wanted_protocol: None,
-        requested: Vec::new(),
-        request_source: None,
-        eip_source: None,
-        overruled_request: None,
-        requested_unreadable: None,
-        past: Default::default(),
-        cluster_addresses: Box::default(),
-        external_ips: Vec::new(),
-        details: None,
-        families: [IpFamily::V4].into(),
-        family_policy: FamilyPolicy::SingleStack,
-        traffic_policy: TrafficPolicy::Cluster,
-        health_check_node_port: None,
-        is_always_announced: false,
-        has_affinity: false,
-        has_openelb_request: false,
-        port_names: Box::default(),
-        source_ranges: None,
-        unrestricted_families: Box::default(),
-        has_ranges_only_in_annotation: false,
-        has_node_ports: false,
-        proxied: None,
-        ports: [tcp(80)].into(),
-        selector: Labels::default(),
-        labels: Labels::default(),
-        eip_label: None,
-        has_openelb_finalizer: false,
-        ingress: ShortVec::new(),
-        status_writer: None,
-        id,
-    }
+    Service { created: WallTime(0), opt_in: OptIn::OpenElb, ..Service::example(id) }
 }
 
 /// Marks the addresses in the status as the controller does before a node has announced them.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use ironlb_model::{
     ADDRESS_ASSIGNED, AddressRange, Announcement, Asn, Condition, ConditionStatus, Eip, EipName, Endpoint, Endpoints,
-    EndpointsMap, FamilyPolicy, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName,
-    OptIn, Past, PodKey, Pool, Port, Prefix, Record, ReportedInterface, ResourceVersion, RouterIdentity, Service,
-    ServiceId, ServiceMap, SpeakerSummary, TrafficPolicy, Transport, WallTime,
+    EndpointsMap, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName, Past, PodKey, Pool,
+    Prefix, Record, ReportedInterface, ResourceVersion, RouterIdentity, Service, ServiceId, ServiceMap, SpeakerSummary,
+    WallTime,
 };
 
 use crate::ServiceWith;
@@ -37,45 +37,10 @@ pub fn node_name(n: u32) -> NodeName {
 /// A Service of ours that holds these addresses, TCP port 80, policy Cluster.
 pub fn service(name: &str, vips: &[IpAddr]) -> Service {
     Service {
-        id: ServiceId::new("default", name),
         uid: format!("uid-{name}"),
-        version: ResourceVersion(1),
-        created: WallTime(1_700_000_000),
-        deleting: false,
-        is_load_balancer: true,
-        load_balancer_class: None,
-        opt_in: OptIn::Ours,
-        wanted_eip: None,
-        wanted_protocol: None,
-        requested: Vec::new(),
-        request_source: None,
-        eip_source: None,
-        overruled_request: None,
-        requested_unreadable: None,
-        cluster_addresses: Box::default(),
-        external_ips: Vec::new(),
-        details: None,
         past: Past { record: Record::of(vips.iter().copied()), ..Past::default() },
-        families: [IpFamily::V4].into(),
-        family_policy: FamilyPolicy::default(),
-        traffic_policy: TrafficPolicy::Cluster,
-        health_check_node_port: None,
-        is_always_announced: false,
-        has_affinity: false,
-        has_openelb_request: false,
-        port_names: Box::default(),
-        source_ranges: None,
-        unrestricted_families: Box::default(),
-        has_ranges_only_in_annotation: false,
-        has_node_ports: false,
-        proxied: None,
-        ports: BTreeSet::from([Port { transport: Transport::Tcp, number: 80 }]),
-        selector: Labels::default(),
-        labels: Labels::default(),
-        eip_label: None,
-        has_openelb_finalizer: false,
         ingress: vips.iter().map(|vip| IngressAddress::Ip(*vip)).collect(),
-        status_writer: None,
+        ..Service::example(ServiceId::new("default", name))
     }
 }
 
