@@ -123,13 +123,15 @@ impl Packet {
     /// The kind of a frame to `destination` with this packet.
     #[must_use]
     pub fn kind(&self, destination: MacAddr) -> FrameKind {
-        let is_for_source = match self {
+        // A reply goes to the source address of its request. The answer to a probe has no such address, and an
+        // announcement has its own or a multicast address in that place.
+        let names_a_requester = match self {
             Self::Arp(packet) => !packet.target_ip.is_unspecified() && packet.target_ip != packet.sender_ip,
             Self::Ndp(packet) => !packet.destination.is_multicast() && packet.destination != packet.target,
         };
         if self.requested().is_some() {
             FrameKind::Request
-        } else if is_for_source && destination.is_unicast() {
+        } else if names_a_requester && destination.is_unicast() {
             FrameKind::Reply
         } else {
             FrameKind::Advertisement

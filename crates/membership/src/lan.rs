@@ -176,10 +176,15 @@ impl Lan {
             return;
         }
 
-        // A router with proxy ARP can reply to a request with a source, and still pass the test with `NO_HOST`.
         let is_node = node.is_some() || self.members.tested().is_some_and(|owner| owner.has_mac(frame.mac));
-        // A node with proxy ARP replies to the announcements for `NO_HOST`. It is no proxy for probes without a source.
-        if frame.kind != FrameKind::Reply || (is_node && !NO_HOST.contains(&frame.address)) {
+        let shows_use_of_address = match frame.kind {
+            FrameKind::Request | FrameKind::Advertisement => true,
+            // A router with proxy ARP can send such a reply and still pass the test with `NO_HOST`, so only the reply
+            // of a node counts. A node with proxy ARP also replies to the announcements for `NO_HOST`. That must not
+            // mark it as a proxy, because it answers no probe without a source.
+            FrameKind::Reply => is_node && !NO_HOST.contains(&frame.address),
+        };
+        if shows_use_of_address {
             self.prober.hear(frame.address, frame.mac, node);
         }
     }

@@ -505,18 +505,24 @@ fn add_reject_rules(table: &mut Table, rules: &Rules, rejected: &Rejected) {
     let untranslated = for_vip(in_state(family, NEW).lacks(CtStatus, DNAT));
     table.add_chain("prerouting", Some(AFTER_NAT), [untranslated.goto("ports")]);
 
+    add_routed_chain(table);
     add_returned_chain(table, rejected);
     add_ports_chain(table, rejected);
     answer_allowed_sources(table, rules, [tcp(family).reset(), Rule::new(family).port_unreachable()]);
 }
 
-/// Adds the chain `returned`, for the packets that the node would route back to the network.
-fn add_returned_chain(table: &mut Table, rejected: &Rejected) {
-    let family = table.family;
+/// Adds the chain `routed`. It passes a packet to the chain `returned` if the packet belongs to no connection, and the
+/// node would route it back to the network.
+fn add_routed_chain(table: &mut Table) {
     let returned =
         |rule: Rule| rule.in_set(&[OutInterface], "external").in_set(&[InInterface], "external").goto("returned");
-    table.add_chain("routed", Some(FORWARDED), without_connection(family).into_iter().map(returned));
+    table.add_chain("routed", Some(FORWARDED), without_connection(table.family).into_iter().map(returned));
+}
 
+/// Adds the chain `returned`. The router would send an untranslated packet for a vip or an aggregate back to this node,
+/// so the chain refuses or drops it. All other packets pass.
+fn add_returned_chain(table: &mut Table, rejected: &Rejected) {
+    let family = table.family;
     let translated = Rule::new(family).has(CtStatus, DNAT);
     let to_other_host = Rule::new(family).not_in_set(&[Destination], "vips").not_in_set(&[Destination], "aggregates");
     let mut rules = vec![translated.accept(), to_other_host.accept(), Rule::new(family).jump("ports")];

@@ -75,7 +75,9 @@ pub(crate) fn last_contact(out_of_date_since: Timestamp, event_at: Timestamp) ->
 /// A time in which the watches may have missed changes. Only a later list ends the doubt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Doubt {
+    /// The objects count as out of date from this time on.
     since: Timestamp,
+    /// A list must be newer than this.
     until: Timestamp,
 }
 
@@ -102,9 +104,11 @@ impl Reads {
     pub(crate) fn record_answer(&mut self, revision: Option<ResourceVersion>, now: Timestamp) -> Option<Doubt> {
         let since = self.answered_at;
         let doubt = if revision.is_some_and(|revision| revision < self.revision) {
+            // etcd was restored at some time since the last answer, so even the latest list may be from before that.
             self.restores += 1;
             Some(Doubt { since, until: now })
         } else if self.out_of_date_since(now).is_some() {
+            // The outage ended after the last failure, so a list since then is good, and needs no repetition.
             Some(Doubt { since, until: self.failed_at.max(since) })
         } else {
             None

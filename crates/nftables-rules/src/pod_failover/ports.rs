@@ -96,12 +96,14 @@ impl Candidate<'_> {
             living = returned;
         }
 
-        let chooses = !outages.avoided.is_empty();
-        if living.is_empty() || (!chooses && dead.is_empty()) {
+        // If kube-proxy avoids the same nodes, it can go on choosing, and the rule only ends connections to dead pods.
+        let kube_proxy_chooses = outages.avoided.is_empty();
+        let needs_rule = !kube_proxy_chooses || !dead.is_empty();
+        if !needs_rule || living.is_empty() {
             return None;
         }
-        let living = if chooses { living.into_iter().collect() } else { Vec::new() };
-        Some(FailoverPort { vip: self.vip, port, has_moved, living, dead: dead.into_iter().collect() })
+        let to_choose_from = if kube_proxy_chooses { Vec::new() } else { living.into_iter().collect() };
+        Some(FailoverPort { vip: self.vip, port, has_moved, living: to_choose_from, dead: dead.into_iter().collect() })
     }
 }
 
