@@ -171,8 +171,7 @@ fn describe_controller(snapshot: &Snapshot, running: &Running, leader: Option<&L
 fn other_load_balancers(snapshot: &Snapshot) -> Lines {
     let mut lines = Vec::new();
     if !snapshot.late_openelb.is_empty() {
-        let cause = ironlb_ipam::RefusalCause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() };
-        lines.push((Tone::Bad, cause.to_string()));
+        lines.push((Tone::Bad, ironlb_ipam::openelb_after_take_over(&snapshot.late_openelb)));
     }
 
     for other in &snapshot.other_load_balancers {

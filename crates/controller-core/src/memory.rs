@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use ironlb_diagnose::named;
 use ironlb_ipam::{
-    ConflictMemory, CorrectionWaits, DeletedServices, EipWait, FloatingAddresses, Overlay, Plan, RefusalCause,
-    TryMemory, exposed_by_take_over,
+    ConflictMemory, CorrectionWaits, DeletedServices, EipWait, FloatingAddresses, Overlay, Plan, TryMemory,
+    exposed_by_take_over, openelb_after_take_over, openelb_before_take_over,
 };
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, ServiceId, Snapshot, Timestamp,
@@ -78,7 +78,7 @@ pub struct Memory {
     warnings: Warnings,
     sessions: KnownSessions,
     /// The cause in the last Events about OpenELB, and whether they warned of exposed Services.
-    openelb_cause: Option<(RefusalCause, bool)>,
+    openelb_cause: Option<(String, bool)>,
     /// The Eips that have an Event with this cause.
     warned_eips: BTreeSet<EipName>,
 }
@@ -291,8 +291,8 @@ impl Memory {
     pub(crate) fn report_openelb(&mut self, snapshot: &Snapshot) {
         let cause = match (&snapshot.openelb[..], &snapshot.late_openelb[..]) {
             ([], []) => None,
-            ([], what) => Some(RefusalCause::OpenElbAfterTakeOver { what: what.to_vec() }),
-            (what, _) => Some(RefusalCause::OpenElbRunning { what: what.to_vec() }),
+            ([], what) => Some(openelb_after_take_over(what)),
+            (what, _) => Some(openelb_before_take_over(what)),
         };
         let exposure = warning_about_exposure(snapshot);
         let cause = cause.map(|cause| (cause, !exposure.is_empty()));

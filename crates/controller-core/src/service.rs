@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use ironlb_diagnose::{Announcers, Moves, condition, moves, service_conditions};
-use ironlb_ipam::{PastWriter, RefusalCause, Stored, Verdict};
+use ironlb_ipam::{PastWriter, RefusalCause, Release, ReleaseCause, Stored, Verdict};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{
     Change, Condition, ConditionStatus, ConditionWrite, EipName, Event, EventType, IngressAddress, ObjectRef, Reason,
@@ -60,7 +60,7 @@ pub(crate) fn project(
 
 fn ingress(service: &Service, verdict: &Verdict) -> ShortVec<IngressAddress> {
     let stays = |entry: &&IngressAddress| match entry {
-        IngressAddress::Ip(address) => !verdict.released.contains(address),
+        IngressAddress::Ip(address) => !verdict.releases(*address),
         IngressAddress::Foreign(_) => true,
     };
     let new = verdict.vips.iter().map(|vip| vip.address).filter(|a| service.addresses().all(|held| held != *a));
@@ -68,7 +68,7 @@ fn ingress(service: &Service, verdict: &Verdict) -> ShortVec<IngressAddress> {
 }
 
 fn proxied(service: &Service, verdict: &Verdict) -> Vec<IpAddr> {
-    let kept = service.addresses().filter(|address| !verdict.released.contains(address));
+    let kept = service.addresses().filter(|address| !verdict.releases(*address));
     let new = verdict.addresses().filter(|address| !service.has_in_status(*address));
     kept.chain(new).filter(|address| verdict.is_proxied(service, *address)).collect()
 }
@@ -162,17 +162,18 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection, anno
 
 fn address_events(service: &Service, verdict: &Verdict) -> Vec<Event> {
     let mut events = Vec::new();
-    for address in &verdict.released {
-        let mut message = format!("released address {address}");
-        let mut kind = EventType::Normal;
-        if verdict.corrected.contains(address) {
-            message.push_str(", because it is not in any node's subnet and the range of its Eip was corrected");
-        } else if verdict.left_to_other_hosts.contains(address) {
-            message
-                .push_str(", because a host outside the cluster uses it; restart the pods that have read this address");
-            kind = EventType::Warning;
-        }
-        events.push(event(service, kind, Reason::Released, message));
+    for Release { address, cause } in &verdict.released {
+        let (kind, why) = match cause {
+            ReleaseCause::RangeCorrected => {
+                (EventType::Normal, ", because it is not in any node's subnet and the range of its Eip was corrected")
+            }
+            ReleaseCause::UsedByHost => (
+                EventType::Warning,
+                ", because a host outside the cluster uses it; restart the pods that have read this address",
+            ),
+            ReleaseCause::Other => (EventType::Normal, ""),
+        };
+        events.push(event(service, kind, Reason::Released, format!("released address {address}{why}")));
     }
 
     for vip in verdict.vips.iter().filter(|vip| vip.is_new) {

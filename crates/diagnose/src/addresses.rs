@@ -73,9 +73,9 @@ fn from_reports(snapshot: &Snapshot, missing: &[Missing]) -> Vec<AddressRow> {
             continue;
         }
         // The plan may replace an address that the status still shows, and that nodes still announce.
-        let released = verdict.released.iter().map(|address| Vip {
-            address: *address,
-            eip: shown::eip(&service, *address),
+        let released = verdict.released.iter().map(|release| Vip {
+            address: release.address,
+            eip: shown::eip(&service, release.address),
             is_new: false,
             is_restored: false,
             is_hidden: false,

@@ -12,7 +12,7 @@ use ironlb_model::{EipIndex, IpFamily, NodeName, Pool, Reason, Service, Snapshot
 use crate::allocatable::{AllocatablePools, nodes_by_address_count};
 use crate::cause::{OtherService, RefusalCause};
 use crate::external_ips::{self, Listers};
-use crate::keep::{Need, Pass};
+use crate::need::{Answer, Grant, Need, Outcome, Pass};
 use crate::overlay::{AddressConflict, Overlay};
 use crate::precedence::{Precedence, check_open};
 use crate::quota::Quotas;
@@ -24,7 +24,7 @@ use crate::verdict::Vip;
 /// `EipFull` names at most this many nodes for each Eip. Chosen, as in other messages.
 const MAX_REPORTERS: usize = 3;
 
-pub(crate) type AllocationResult = Result<(IpAddr, EipIndex), RefusalCause>;
+pub(crate) type AllocationResult = Result<Grant, RefusalCause>;
 
 /// Records how a plan is made, for `ironlb explain`. An observer does not change the plan.
 pub(crate) trait Observer {
@@ -35,7 +35,7 @@ pub(crate) trait Observer {
         service: &'a Service,
         need: &Need,
         pass: Pass,
-        outcome: &AllocationResult,
+        outcome: Result<Grant, &RefusalCause>,
     );
 
     /// All needs are settled, and the addresses are taken.
@@ -43,7 +43,15 @@ pub(crate) trait Observer {
 }
 
 impl Observer for () {
-    fn on_settled<'a>(&mut self, _: &mut Allocation<'a>, _: &'a Service, _: &Need, _: Pass, _: &AllocationResult) {}
+    fn on_settled<'a>(
+        &mut self,
+        _: &mut Allocation<'a>,
+        _: &'a Service,
+        _: &Need,
+        _: Pass,
+        _: Result<Grant, &RefusalCause>,
+    ) {
+    }
     fn on_end(&mut self, _: &mut Allocation<'_>) {}
 }
 
@@ -132,16 +140,27 @@ impl<'a> Allocation<'a> {
         }
     }
 
-    /// The requested address, or why the Service does not get it.
-    pub(crate) fn allocate_requested(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        let address = need.requested?;
-        let result = self.allocate_address(service, need, address);
-        if result.as_ref().is_err_and(|cause| cause.reason() == Reason::AddressTaken)
-            && let Some(swap) = self.detect_swap(service, need, address)
-        {
-            return Some(Err(swap));
+    /// What this pass answers to the need. A granted address is not taken yet.
+    pub(crate) fn answer(&mut self, pass: Pass, service: &'a Service, need: &Need) -> Answer {
+        let if_any = |grant: Option<Grant>| grant.map_or(Answer::NotThisPass, Answer::Granted);
+        match pass {
+            Pass::Cleared => if_any(self.cleared_address(service, need)),
+            Pass::Requested => self.allocate_requested(service, need),
+            Pass::Remembered => self.allocate_remembered(service, need),
+            Pass::Listed => if_any(self.listed_address(service, need)),
+            Pass::Reserved => if_any(self.reserved_address(service, need)),
+            Pass::Any => self.allocate_any(service, need),
         }
-        Some(result)
+    }
+
+    fn allocate_requested(&self, service: &Service, need: &Need) -> Answer {
+        let Some(address) = need.requested else { return Answer::NotThisPass };
+        match self.allocate_address(service, need, address) {
+            Err(cause) if cause.reason() == Reason::AddressTaken => {
+                Answer::Refused(self.detect_swap(service, need, address).unwrap_or(cause))
+            }
+            result => result.into(),
+        }
     }
 
     /// The refusal if a holder of the requested address waits for the address of this Service.
@@ -154,14 +173,8 @@ impl<'a> Allocation<'a> {
     /// The replacements to try before any free address. That of the sharing key comes first, so that a Service follows
     /// those that have moved before it.
     pub(crate) fn preferred_addresses(&mut self, service: &'a Service, need: &Need) -> Vec<IpAddr> {
-        let mut addresses = Vec::new();
-        if let Some(Ok((shared, _))) = self.allocate_shared(service, need) {
-            addresses.push(shared);
-        }
-        if let Some(Ok((reserved, _))) = self.allocate_reserved(service, need) {
-            addresses.push(reserved);
-        }
-        addresses
+        let preferred = [self.address_of_key(service, need), self.reserved_address(service, need)];
+        preferred.into_iter().flatten().map(|(address, _)| address).collect()
     }
 
     /// This address, if the Service would get it by a request.
@@ -228,31 +241,36 @@ impl<'a> Allocation<'a> {
         Ok(())
     }
 
-    /// The address that the Service held before its status was lost, if it is still free. Error while the Service waits
-    /// for the Eip of that address to exist, or to allocate again. Other refusals are not reported.
-    pub(crate) fn allocate_remembered(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        let address = need.remembered?;
+    /// Grants the address that the Service held before its status was lost, if it is still free. Refuses while the Eip
+    /// of that address is missing or allocates nothing. If the address is lost for good, a later pass gives another one.
+    fn allocate_remembered(&self, service: &Service, need: &Need) -> Answer {
+        let Some(address) = need.remembered else { return Answer::NotThisPass };
         // Without a refusal, a later pass would take an address of another Eip, and overwrite the record.
-        if need.outcome.is_none()
+        if need.outcome == Outcome::Open
             && need.requested != Some(address)
             && self.taken.is_free(address)
             && let Some(cause) = self.precedence.refusal_while_waiting_for(service, address)
         {
-            return Some(Err(cause));
+            return Answer::Refused(cause);
         }
 
         if let Some(eip) = self.precedence.for_remembered(service, address, &self.taken)
             && self.check_address(service, address, eip, &need.replaces).is_ok()
         {
-            return Some(Ok((address, eip)));
+            return Answer::Granted((address, eip));
         }
-        if !need.only_restores {
-            return None;
-        }
+        if need.only_restores { self.restore_one_of_several(service, need, address) } else { Answer::NotThisPass }
+    }
 
-        // No other pass looks at this need. So here the Service joins the other holders, or its request is refused.
-        let as_request = self.allocate_address(service, need, address);
-        (as_request.is_ok() || need.requested == Some(address)).then_some(as_request)
+    /// The last chance of an address that the Service held beside others of its family, because no later pass looks at
+    /// such a need. The Service joins the other holders, if it may.
+    fn restore_one_of_several(&self, service: &Service, need: &Need, address: IpAddr) -> Answer {
+        match self.allocate_address(service, need, address) {
+            Ok(grant) => Answer::Granted(grant),
+            Err(cause) if need.requested == Some(address) => Answer::Refused(cause),
+            // The need stays open, and so the Service gives up the address.
+            Err(_) => Answer::NotThisPass,
+        }
     }
 
     /// The remembered address, if only the quota keeps the Service from getting it back. Call it after the last pass.
@@ -264,11 +282,10 @@ impl<'a> Allocation<'a> {
         (refusal.reason() == Reason::QuotaExceeded && !has_moved_on_request).then_some(address)
     }
 
-    /// The address that another controller has cleared from the status. It comes before all requests, because they may
-    /// have waited for it.
+    /// The address that another controller has cleared from the status.
     ///
     /// ironlb's own record is valid here only with the condition, which a copied manifest does not have.
-    pub(crate) fn allocate_cleared(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+    fn cleared_address(&mut self, service: &'a Service, need: &Need) -> Option<Grant> {
         let old = need.remembered?;
         let was_ours = service.past.trusted.was_served || service.past.trusted.was_reverted;
         let was_cleared = was_ours || service.past.record.inherited.contains(&old);
@@ -276,17 +293,19 @@ impl<'a> Allocation<'a> {
             return None;
         }
 
-        if let Some(Ok(restored)) = self.allocate_remembered(service, need) {
-            return Some(Ok(restored));
+        if let Answer::Granted(restored) = self.allocate_remembered(service, need) {
+            return Some(restored);
         }
 
         // Another Service that shared the address may have it back already.
-        let shared = self.allocate_requested(service, need).or_else(|| self.allocate_shared(service, need));
-        shared.filter(|result| matches!(result, Ok((address, _)) if *address == old))
+        if need.requested.is_some() {
+            return self.allocate_address(service, need, old).ok();
+        }
+        self.address_of_key(service, need).filter(|(address, _)| *address == old)
     }
 
     /// The first entry of `spec.externalIPs` that the Service would get by a request. An entry never shares an address.
-    pub(crate) fn allocate_external_ip(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+    fn listed_address(&self, service: &Service, need: &Need) -> Option<Grant> {
         if !external_ips::are_requests(service) || need.remembered.is_some() {
             return None;
         }
@@ -297,11 +316,11 @@ impl<'a> Allocation<'a> {
             is_only_lister && self.taken.is_free(*address) && !self.taken.is_blocked(*address)
         };
         let entries = service.external_ips.iter().copied().filter(|address| IpFamily::of(*address) == need.family);
-        entries.filter(is_free).map(|address| self.allocate_unless_enforced(service, need, address)).find(Result::is_ok)
+        entries.filter(is_free).find_map(|address| self.allocate_unless_enforced(service, need, address).ok())
     }
 
     /// A free address that is reserved for the Service.
-    pub(crate) fn allocate_reserved(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+    fn reserved_address(&mut self, service: &'a Service, need: &Need) -> Option<Grant> {
         for (index, entry) in self.reserved.for_service(service) {
             let is_paused = need.tries.is_paused_in(self.pools.pool(entry.eip));
             if is_paused || !self.precedence.serves_reservation(entry.eip, service, need.family) {
@@ -311,35 +330,37 @@ impl<'a> Allocation<'a> {
             if let Some(address) =
                 self.choose_free(service, need, PoolPart::Reserved(index), &entry.addresses, avoid_buggy)
             {
-                return Some(Ok((address, entry.eip)));
+                return Some((address, entry.eip));
             }
         }
         None
     }
 
     /// An address of the sharing key, or else an untried one, or else one that has failed before. The key has no pass
-    /// of its own, because its first Service may get its address in this pass. `None` while the Service must wait.
-    pub(crate) fn allocate_any(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+    /// of its own, because its first Service may get its address in this pass.
+    fn allocate_any(&mut self, service: &'a Service, need: &Need) -> Answer {
         if service.has_foreign_key()
-            && let Some(former) = self.allocate_former(service, need)
+            && let Some(former) = self.address_before_deletion(service, need)
         {
-            return Some(former);
+            return Answer::Granted(former);
         }
-        if let Some(shared) = self.allocate_shared(service, need) {
-            return Some(shared);
+        if let Some(shared) = self.address_of_key(service, need) {
+            return Answer::Granted(shared);
         }
+
         let must_wait = self.precedence.must_wait(service, self.overlay);
         // A running Service that lacks a family goes on showing why, or each edit of an Eip would cause two writes.
         let shows_refusal = service.has_address() && need.tries.failed.is_empty();
         if must_wait && !shows_refusal {
-            return None;
+            return Answer::Wait;
         }
         if let Some(cause) = &need.ruled_out {
-            return Some(Err(RefusalCause::clone(cause)));
+            return Answer::Refused(RefusalCause::clone(cause));
         }
-        let untried = self.allocate_untried(service, need)?;
-        let outcome = untried.or_else(|cause| self.retry_failed(service, need).ok_or(cause));
-        (!must_wait || outcome.is_err()).then_some(outcome)
+        match self.allocate_untried(service, need).or_else(|cause| self.retry_failed(service, need).ok_or(cause)) {
+            Ok(_) if must_wait => Answer::Wait,
+            result => result.into(),
+        }
     }
 
     /// The Eips from which the Service can get an address for this need now, without a request.
@@ -355,7 +376,7 @@ impl<'a> Allocation<'a> {
     }
 
     /// The free address whose failure is longest ago, of those that ironlb would choose for the Service.
-    fn retry_failed(&mut self, service: &'a Service, need: &Need) -> Option<(IpAddr, EipIndex)> {
+    fn retry_failed(&mut self, service: &'a Service, need: &Need) -> Option<Grant> {
         if need.tries.is_paused || need.tries.failed.is_empty() {
             return None;
         }
@@ -366,28 +387,20 @@ impl<'a> Allocation<'a> {
     }
 
     /// A free address of the first Eip with one that has not failed.
-    fn allocate_untried(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        let candidates = match self.precedence.candidates(service, need.family) {
-            Ok(candidates) => candidates,
-            Err(reason) => return Some(Err(reason)),
-        };
-
+    fn allocate_untried(&mut self, service: &'a Service, need: &Need) -> AllocationResult {
+        let candidates = self.precedence.candidates(service, need.family)?;
         let mut refused: Option<RefusalCause> = None;
         for &eip in &candidates {
-            match self.allocate_from(eip, service, need) {
-                Ok(address) => return Some(Ok((address, eip))),
-                Err(reason) => {
-                    refused = Some(match refused {
-                        None => reason,
-                        Some(before) => merge_refusals(before, reason),
-                    });
-                }
+            match (self.allocate_from(eip, service, need), refused) {
+                (Ok(address), _) => return Ok((address, eip)),
+                (Err(cause), None) => refused = Some(cause),
+                (Err(cause), Some(before)) => refused = Some(merge_refusals(before, cause)),
             }
         }
         if let Some(RefusalCause::EipFull { not_shared, .. }) = &mut refused {
             *not_shared = self.why_not_shared(service, need, &candidates).map(Box::new);
         }
-        refused.map(Err)
+        Err(refused.unwrap_or(RefusalCause::NoEip { family: need.family }))
     }
 
     /// A free address of this Eip that has not failed. Error if the quota of the namespace is used up, the Eip is full,
@@ -486,7 +499,7 @@ impl<'a> Allocation<'a> {
     }
 
     /// Gives the address to the Service.
-    pub(crate) fn take(&mut self, service: &'a Service, address: IpAddr, eip: EipIndex, need: &Need) -> Vip {
+    pub(crate) fn take(&mut self, service: &'a Service, (address, eip): Grant, need: &Need) -> Vip {
         self.taken.add(address, service);
         self.quotas.add(eip, address, service);
 

@@ -9,7 +9,7 @@ use ironlb_model::{
     RequestSource, Service, ServiceId, Sharing,
 };
 
-pub use self::message::how_to_add_ranges;
+pub use self::message::{how_to_add_ranges, openelb_after_take_over, openelb_before_take_over};
 use crate::in_use::User;
 
 /// Another Service, in a message to the owner of one. The message names it only if both are in one namespace: a tenant
@@ -30,7 +30,7 @@ impl OtherService {
 
 /// Why a Service has no address, or another one than it requests, or an address with a problem.
 ///
-/// `Display` is the message for users: what is wrong, and what to do.
+/// [`Self::message`] is its only text for users, because the fixes depend on the Service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RefusalCause {
     /// No Eip serves the Service, and the Service names none.
@@ -40,7 +40,7 @@ pub enum RefusalCause {
     /// The Eip that the Service names does not exist.
     EipNotFound { eip: EipName },
     /// The Service had this address before it was restored, and no Eip has the address yet.
-    WaitingForEip { service: ServiceId, address: IpAddr },
+    WaitingForEip { address: IpAddr },
     /// The Eip that the Service names is being deleted.
     EipDeleting { eip: EipName },
     /// The Eip has `spec.disable: true`.
@@ -117,7 +117,7 @@ pub enum RefusalCause {
     SharingWouldMoveOwner { address: IpAddr, by: OtherService },
     /// The status has an address that ironlb did not allocate. `uncovered` are those of its addresses that no Eip would
     /// serve. It is empty without Eips, because no migration has begun then.
-    HeldByOther { service: ServiceId, address: IpAddr, by: Option<OtherLoadBalancer>, uncovered: Vec<IpAddr> },
+    HeldByOther { address: IpAddr, by: Option<OtherLoadBalancer>, uncovered: Vec<IpAddr> },
     /// Another load balancer serves the Service as well, because the Service has no class. `class` is ironlb's.
     OtherLoadBalancer { other: OtherLoadBalancer, class: String },
     /// These workloads of OpenELB still run in the cluster.
@@ -260,8 +260,8 @@ impl RefusalCause {
         matches!(self, Self::SecondFamilyRuledOut { .. })
     }
 
-    /// True if the reason is about one of these held addresses.
-    pub(crate) fn is_about(&self, addresses: &[IpAddr]) -> bool {
+    /// The address of the Service that this cause is about. The cause ends when the Service releases that address.
+    pub(crate) fn held_address(&self) -> Option<IpAddr> {
         match self {
             Self::PoolMissing { address }
             | Self::HeldOutsideEip { address, .. }
@@ -273,8 +273,8 @@ impl RefusalCause {
             | Self::HeldAgainstReservation { address, .. }
             | Self::HeldByOlderRule { address, .. }
             | Self::SharedClash { address, .. }
-            | Self::SharedByOlderRule { address, .. } => addresses.contains(address),
-            _ => false,
+            | Self::SharedByOlderRule { address, .. } => Some(*address),
+            _ => None,
         }
     }
 

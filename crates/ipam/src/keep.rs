@@ -16,80 +16,14 @@ use ironlb_model::{
 use crate::allocatable::AllocatablePools;
 use crate::binding::refuses;
 use crate::cause::{OtherService, RefusalCause};
-use crate::overlay::{Overlay, Tries};
+use crate::need::{Need, Outcome};
+use crate::overlay::Overlay;
 use crate::requested::{has_changed_eip, names, wanted_families};
 use crate::reserved::Reserved;
 use crate::selection::{check_ours, has_left};
 use crate::sharing::{Clash, SharingState, sharing_state};
 use crate::taken::Taken;
-use crate::verdict::{Verdict, Vip};
-
-/// The passes of a plan, in order. `Remembered` also runs first, for the addresses that another controller has cleared.
-/// Each pass looks at every need that is still open.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Pass {
-    /// The address that the Service requests.
-    Requested,
-    /// The address that the Service held before its status was lost.
-    Remembered,
-    /// An entry of `spec.externalIPs`. It is the weakest request, so it takes no address that a Service gets back.
-    Listed,
-    /// An address that is reserved for the Service.
-    Reserved,
-    Any,
-}
-
-/// An address that a Service still needs.
-#[derive(Debug)]
-pub(crate) struct Need {
-    pub(crate) family: IpFamily,
-    /// The requested address.
-    pub(crate) requested: Option<IpAddr>,
-    /// The address that the Service held before its status was lost. It comes before any other address.
-    pub(crate) remembered: Option<IpAddr>,
-    /// True if `remembered` is one of several of its family. The Service gets no other address for this need.
-    pub(crate) only_restores: bool,
-    pub(crate) replaces: Vec<IpAddr>,
-    /// The address in `replaces` that another host uses. The Service releases it even if it gets no other.
-    pub(crate) in_conflict: Option<IpAddr>,
-    /// Includes `in_conflict`.
-    pub(crate) tries: Tries,
-    /// Why the address of the other family keeps the Service from the Eips that are offered to it.
-    pub(crate) ruled_out: Option<Box<RefusalCause>>,
-    /// The first answer of a pass. A refusal stays here even if the Service then gets its remembered address, because
-    /// the user must still learn that the request was refused.
-    pub(crate) outcome: Option<Result<(), RefusalCause>>,
-}
-
-impl Need {
-    /// The need for any address in place of this one.
-    pub(crate) fn instead_of(old: IpAddr) -> Self {
-        Self { replaces: vec![old], ..Self::any(IpFamily::of(old)) }
-    }
-
-    fn any(family: IpFamily) -> Self {
-        Self {
-            family,
-            requested: None,
-            remembered: None,
-            only_restores: false,
-            replaces: Vec::new(),
-            in_conflict: None,
-            tries: Tries::default(),
-            ruled_out: None,
-            outcome: None,
-        }
-    }
-
-    /// True if this pass looks at the need. A Service whose request was refused still gets back the address that it
-    /// held before its status was lost.
-    pub(crate) fn is_open(&self, pass: Pass) -> bool {
-        if self.only_restores {
-            return self.outcome.is_none() && pass == Pass::Remembered;
-        }
-        self.outcome.is_none() || (pass == Pass::Remembered && matches!(self.outcome, Some(Err(_))))
-    }
-}
+use crate::verdict::{Release, ReleaseCause, Verdict, Vip};
 
 #[derive(Debug)]
 pub(crate) struct Draft<'a> {
@@ -140,7 +74,9 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
     if let Err(why) = draft.verdict.ours {
         if !only_observes && has_left(service, why) {
             draft.verdict.no_longer_ours = true;
-            draft.verdict.released = released_on_leaving(service, view);
+            released_on_leaving(service, view)
+                .into_iter()
+                .for_each(|old| draft.verdict.release(old, ReleaseCause::Other));
         }
         return draft;
     }
@@ -210,12 +146,7 @@ impl Draft<'_> {
             let lacks_eip =
                 |address: &IpAddr| !view.snapshot.eips.is_empty() && !can_adopt(service, *address, view.pools);
             let uncovered = service.addresses().filter(lacks_eip).take(Record::MAX_ADDRESSES).collect();
-            self.verdict.unmet.push(RefusalCause::HeldByOther {
-                service: service.id.clone(),
-                address: foreign,
-                by,
-                uncovered,
-            });
+            self.verdict.unmet.push(RefusalCause::HeldByOther { address: foreign, by, uncovered });
             return;
         }
 
@@ -235,8 +166,9 @@ impl Draft<'_> {
     /// Records which Services share the addresses of this one. Releases an address that two leaders gave out at the
     /// same time.
     fn apply_sharing_rules(&mut self, view: &View<'_>) {
-        let Verdict { vips, released, notes, .. } = &mut self.verdict;
-        for vip in vips.iter_mut() {
+        let mut given_twice = Vec::new();
+        let Verdict { vips, notes, .. } = &mut self.verdict;
+        for vip in vips {
             let address = vip.address;
             match sharing_state(self.service, address, view.taken, view.pools, &view.snapshot.settings) {
                 SharingState::First => {}
@@ -253,11 +185,11 @@ impl Draft<'_> {
                     let with = OtherService::new(with, self.service);
                     notes.push(RefusalCause::SharedByOlderRule { address, with });
                 }
-                SharingState::MustRelease => released.push(address),
+                SharingState::MustRelease => given_twice.push(address),
             }
         }
 
-        vips.retain(|vip| !released.contains(&vip.address));
+        given_twice.into_iter().for_each(|address| self.verdict.release(address, ReleaseCause::Other));
     }
 
     fn add_needs(&mut self, view: &View<'_>) {
@@ -287,7 +219,7 @@ impl Draft<'_> {
     fn refuse(&mut self, reason: RefusalCause, view: &View<'_>) {
         let needs = wanted_families(self.service).iter().filter_map(|family| self.find_need(*family, view));
         let lost = needs.filter(|need| need.remembered.is_some());
-        self.needs = lost.map(|need| Need { outcome: Some(Err(reason.clone())), ..need }).collect();
+        self.needs = lost.map(|need| Need { outcome: Outcome::Refused(reason.clone()), ..need }).collect();
         self.verdict.unmet.push(reason);
         self.adjust_needs_to_several(view);
     }
@@ -319,7 +251,7 @@ impl Draft<'_> {
         let remembered = if has_address { None } else { self.remembered_address(family, view) };
         // While another load balancer also serves the Service, it gets no new address. An address that it held before
         // its status was lost is not new.
-        let outcome = refusal_if_served_by_other(service, view.snapshot).map(Err);
+        let outcome = refusal_if_served_by_other(service, view.snapshot).map_or(Outcome::Open, Outcome::Refused);
 
         let in_conflict = replaces.iter().copied().find(|held| is_used_by_other_host(service, *held, view));
         let mut tries = view.overlay.tries.get(&(service.id.clone(), family)).cloned().unwrap_or_default();
@@ -372,7 +304,7 @@ impl Draft<'_> {
         vips.retain(|vip| {
             let stays = families.is_empty() || families.contains(&IpFamily::of(vip.address));
             if !stays {
-                released.push(vip.address);
+                released.push(Release { address: vip.address, cause: ReleaseCause::Other });
             }
             stays
         });
@@ -381,7 +313,7 @@ impl Draft<'_> {
     /// Notes what has changed in the Eips of the held addresses.
     fn add_notes_on_eips(&mut self, view: &View<'_>) {
         // `AddressNotInEip` comes first among these notes, because speakers and later plans read it from the condition.
-        self.displaced.retain(|cause| !cause.is_about(&self.verdict.released));
+        self.displaced.retain(|cause| !cause.held_address().is_some_and(|held| self.verdict.releases(held)));
         self.displaced.sort_by_key(|cause| cause.reason() != Reason::AddressNotInEip);
         self.verdict.notes.extend_from_slice(&self.displaced);
 
@@ -440,7 +372,7 @@ impl Draft<'_> {
 
         let is_other_gone = view.snapshot.also_served_by(self.service).is_none();
         let applies = |address: &IpAddr| is_other_gone || record.allocated().any(|own| own == *address);
-        record.former(family).filter(|address| applies(address) && !self.verdict.released.contains(address)).collect()
+        record.former(family).filter(|address| applies(address) && !self.verdict.releases(*address)).collect()
     }
 }
 

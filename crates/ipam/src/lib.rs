@@ -54,6 +54,7 @@ mod floating;
 mod hidden;
 mod in_use;
 mod keep;
+mod need;
 mod overlay;
 mod past;
 mod plan;
@@ -71,7 +72,10 @@ mod tries;
 mod verdict;
 
 pub use allocatable::AllocatablePools;
-pub use cause::{NotShared, OtherService, OtherStep, RefusalCause, how_to_add_ranges};
+pub use cause::{
+    NotShared, OtherService, OtherStep, RefusalCause, how_to_add_ranges, openelb_after_take_over,
+    openelb_before_take_over,
+};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use deleted::DeletedServices;
 pub use eip_wait::{EIP_WAIT, EipWait, LONGEST_EIP_WAIT};
@@ -89,7 +93,7 @@ pub use selection::{NotOurs, check_ours, exposed_by_take_over, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipFinding, EipReport, LostAddress, Sought, trace};
 pub use tries::TryMemory;
-pub use verdict::{ServiceVerdict, Verdict, Vip};
+pub use verdict::{Release, ReleaseCause, ServiceVerdict, Verdict, Vip};
 
 #[cfg(test)]
 mod testing;

@@ -153,7 +153,7 @@ impl Verdict {
         let families = wanted_families(service);
         let may_return = |old: &&Allocated| {
             let is_replaced = self.addresses().any(|held| is_sibling(held, old.ip));
-            families.contains(&IpFamily::of(old.ip)) && !self.released.contains(&old.ip) && !is_replaced
+            families.contains(&IpFamily::of(old.ip)) && !self.releases(old.ip) && !is_replaced
         };
         let recorded = service.past.record.addresses.iter().filter(may_return).cloned();
 

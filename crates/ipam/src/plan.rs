@@ -7,15 +7,16 @@ use std::sync::Arc;
 use ironlb_model::{EipName, FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapshot, WallTime};
 
 use crate::allocatable::AllocatablePools;
-use crate::allocation::{Allocation, AllocationResult, Observer};
+use crate::allocation::{Allocation, Observer};
 use crate::cause::RefusalCause;
 use crate::keep::several::is_superseded;
-use crate::keep::{self, Draft, Need, Pass, View};
+use crate::keep::{self, Draft, View};
+use crate::need::{Answer, Need, Outcome, Pass};
 use crate::overlay::Overlay;
 use crate::requested::wanted_families;
 use crate::reserved::Reserved;
 use crate::taken::Taken;
-use crate::verdict::{ServiceVerdict, Verdict, Vip};
+use crate::verdict::{ReleaseCause, ServiceVerdict, Verdict, Vip};
 use crate::{displaced, external_ips, hidden, range_correction};
 
 /// Which addresses each Service should hold, and why a Service does not get what it requests.
@@ -44,7 +45,7 @@ impl Plan {
 
 /// Decides which addresses each Service holds.
 ///
-/// Services keep their addresses. The others get one in several passes: see `Pass` in `keep.rs`. Within a pass the
+/// Services keep their addresses. The others get one in several passes: see `Pass` in `need.rs`. Within a pass the
 /// oldest Service comes first, then the name decides. An address that this plan releases is not free before the
 /// snapshot shows that.
 #[must_use]
@@ -62,27 +63,12 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     let mut drafts = Drafts::new(snapshot, &view);
 
     let mut allocation = Allocation::new(snapshot, overlay, &pools, &reserved, taken);
-    // `Pass::Remembered` runs twice. An address that another controller has cleared from a status goes back before a
-    // waiting request can take it. Other remembered addresses may come from a copied manifest, so requests come first.
-    if drafts.has_remembered {
-        drafts.run_pass(Pass::Remembered, Allocation::allocate_cleared, &mut allocation, observer);
-    }
-    if drafts.has_requests {
-        drafts.run_pass(Pass::Requested, Allocation::allocate_requested, &mut allocation, observer);
-    }
-    if drafts.has_remembered {
-        drafts.run_pass(Pass::Remembered, Allocation::allocate_remembered, &mut allocation, observer);
-    }
-    if !drafts.with_external_ips.is_empty() {
-        drafts.run_pass(Pass::Listed, Allocation::allocate_external_ip, &mut allocation, observer);
-    }
-    if !reserved.is_empty() {
-        drafts.run_pass(Pass::Reserved, Allocation::allocate_reserved, &mut allocation, observer);
+    for pass in [Pass::Cleared, Pass::Requested, Pass::Remembered, Pass::Listed, Pass::Reserved] {
+        drafts.run_pass(pass, &mut allocation, observer);
     }
     // A Service of a corrected range has only this chance, so it comes before those that wait for any address.
     let corrections = range_correction::move_addresses(&mut allocation, &mut drafts.services, &drafts.with_displaced);
-    // Must be the last pass, because it also completes the verdicts.
-    drafts.run_pass(Pass::Any, Allocation::allocate_any, &mut allocation, observer);
+    drafts.run_last_pass(&mut allocation, observer);
 
     external_ips::add_notes(&mut drafts.services, &drafts.with_external_ips, &pools, &allocation.taken);
     observer.on_end(&mut allocation);
@@ -133,51 +119,34 @@ impl<'a> Drafts<'a> {
         drafts
     }
 
-    /// Tries `allocate` for each open need. The last pass also completes the verdicts.
-    fn run_pass(
-        &mut self,
-        pass: Pass,
-        allocate: Allocate<'a>,
-        allocation: &mut Allocation<'a>,
-        observer: &mut impl Observer,
-    ) {
-        let is_last_pass = pass == Pass::Any;
-        for Waiting { index, service, needs, .. } in &mut self.waiting {
-            let verdict = &mut self.services[*index].verdict;
-            if is_last_pass {
-                allocation.rule_out_second_family(service, &verdict.vips, needs);
+    /// Skips a pass that can have no answer, because even an empty pass reads all waiting Services.
+    fn run_pass(&mut self, pass: Pass, allocation: &mut Allocation<'a>, observer: &mut impl Observer) {
+        let can_answer = match pass {
+            Pass::Cleared | Pass::Remembered => self.has_remembered,
+            Pass::Requested => self.has_requests,
+            Pass::Listed => !self.with_external_ips.is_empty(),
+            Pass::Reserved => !allocation.reserved.is_empty(),
+            Pass::Any => true,
+        };
+        if can_answer {
+            for waiting in &mut self.waiting {
+                waiting.ask(pass, &mut self.services[waiting.index].verdict, allocation, observer);
             }
-            let mut is_waiting = false;
-            for position in 0..needs.len() {
-                if !needs[position].is_open(pass) || is_superseded(&needs[position], needs, pass) {
-                    continue;
-                }
-                let need = &mut needs[position];
-                let Some(outcome) = allocate(allocation, service, need) else {
-                    is_waiting |= is_last_pass;
-                    continue;
-                };
-                observer.on_settled(allocation, service, need, pass, &outcome);
-                if let Ok((address, eip)) = outcome {
-                    verdict.vips.push(allocation.take(service, address, eip, need));
-                } else if is_last_pass && verdict.advice.is_none() {
-                    verdict.advice = allocation.precedence.note_on_ruled_out(service, need.family);
-                }
-                // A refused request stays refused, even if the Service gets back an address that it held before.
-                if need.outcome.is_none() {
-                    need.outcome = Some(outcome.map(|_| ()));
-                }
-            }
+        }
+    }
 
-            if is_last_pass {
-                verdict.over_quota.extend(needs.iter().filter_map(|need| allocation.lost_to_quota(service, need)));
-                complete_verdict(verdict, service, needs.drain(..));
-                // The wait must not delay the marks of an address that the Service has, such as `hidden`.
-                verdict.is_postponed |= is_waiting && verdict.vips.is_empty();
-                // The status of a contended Service is not written yet, so its new addresses are only reserved.
-                if allocation.overlay.contended.contains_key(&service.id) {
-                    verdict.vips.retain(|vip| !vip.is_new);
-                }
+    /// Runs [`Pass::Any`], and completes the verdicts.
+    fn run_last_pass(&mut self, allocation: &mut Allocation<'a>, observer: &mut impl Observer) {
+        for waiting in &mut self.waiting {
+            let (service, verdict) = (waiting.service, &mut self.services[waiting.index].verdict);
+            allocation.rule_out_second_family(service, &verdict.vips, &mut waiting.needs);
+            waiting.ask(Pass::Any, verdict, allocation, observer);
+
+            verdict.over_quota.extend(waiting.needs.iter().filter_map(|need| allocation.lost_to_quota(service, need)));
+            complete_verdict(verdict, service, waiting.needs.drain(..));
+            // The status of a contended Service is not written yet, so its new addresses are only reserved.
+            if allocation.overlay.contended.contains_key(&service.id) {
+                verdict.vips.retain(|vip| !vip.is_new);
             }
         }
     }
@@ -193,43 +162,71 @@ struct Waiting<'a> {
     needs: ShortVec<Need>,
 }
 
-type Allocate<'a> = fn(&mut Allocation<'a>, &'a Service, &Need) -> Option<AllocationResult>;
+impl<'a> Waiting<'a> {
+    /// Asks this pass for each open need, and takes the addresses that it grants.
+    fn ask(
+        &mut self,
+        pass: Pass,
+        verdict: &mut Verdict,
+        allocation: &mut Allocation<'a>,
+        observer: &mut impl Observer,
+    ) {
+        let Self { service, needs, .. } = self;
+        for position in 0..needs.len() {
+            if !needs[position].is_open(pass) || is_superseded(&needs[position], needs, pass) {
+                continue;
+            }
+            let need = &mut needs[position];
+            match allocation.answer(pass, service, need) {
+                Answer::Granted(grant) => {
+                    observer.on_settled(allocation, service, need, pass, Ok(grant));
+                    verdict.vips.push(allocation.take(service, grant, need));
+                    need.settle(Outcome::Met);
+                }
+                Answer::Refused(cause) => {
+                    observer.on_settled(allocation, service, need, pass, Err(&cause));
+                    if pass == Pass::Any && verdict.advice.is_none() {
+                        verdict.advice = allocation.precedence.note_on_ruled_out(service, need.family);
+                    }
+                    need.settle(Outcome::Refused(cause));
+                }
+                Answer::Wait => need.settle(Outcome::Waiting),
+                Answer::NotThisPass => {}
+            }
+        }
+    }
+}
 
 /// Adds the outcome of each need to the verdict, after the last pass.
 fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item = Need>) {
     let has_enough = !verdict.vips.is_empty() && service.family_policy == FamilyPolicy::PreferDualStack;
+    let mut is_waiting = false;
     for need in needs {
-        // A need that waits has not tried another address yet.
-        if let Some(address) = need.in_conflict.filter(|_| need.outcome.is_some()) {
-            verdict.left_to_other_hosts.push(address);
-            if need.outcome != Some(Ok(())) {
-                verdict.release(&[address]);
-            }
-        }
-
-        if need.only_restores && need.outcome.is_none() {
-            verdict.missing.retain(|address| Some(*address) != need.remembered);
-        }
-
         // `PreferDualStack` does not require the second family, unless the user requests an address of it. The commands
         // learn of a pause only from the reason of the condition, so that is never a mere note.
-        let is_optional = has_enough && need.requested.is_none() && need.replaces.is_empty() && !need.tries.is_paused;
+        let is_wanted = need.requested.is_some() || !need.replaces.is_empty() || need.only_restores;
+        let is_optional = has_enough && !is_wanted && !need.tries.is_paused;
         match need.outcome {
-            Some(Ok(())) => verdict.release(&need.replaces),
-            Some(Err(reason)) if verdict.unmet.contains(&reason) => {}
-            Some(Err(reason)) if is_optional && !need.only_restores => {
-                let because = Box::new(reason);
-                verdict.notes.push(RefusalCause::SecondFamilyMissing { family: need.family, because });
+            Outcome::Met => {
+                for &old in &need.replaces {
+                    let is_used = need.in_conflict == Some(old);
+                    verdict.release(old, if is_used { ReleaseCause::UsedByHost } else { ReleaseCause::Other });
+                }
             }
-            Some(Err(reason)) => {
-                // `push` alone would allocate room for four reasons, for each of thousands of pending Services.
-                verdict.unmet.reserve_exact(1);
-                verdict.unmet.push(reason);
+            Outcome::Refused(cause) => {
+                if let Some(address) = need.in_conflict {
+                    verdict.release(address, ReleaseCause::UsedByHost);
+                }
+                add_refusal(verdict, cause, need.family, is_optional);
             }
-            // A former address that is given up, a need that the former addresses have met, or one that waits.
-            None => {}
+            Outcome::Waiting => is_waiting = true,
+            Outcome::Open if need.only_restores => verdict.missing.retain(|lost| Some(*lost) != need.remembered),
+            // The former addresses of the Service have met the need.
+            Outcome::Open => {}
         }
     }
+    // The wait must not delay the marks of an address that the Service has, such as `hidden`.
+    verdict.is_postponed |= is_waiting && verdict.vips.is_empty();
 
     // The cause of the first address comes first, because the other family depends on it.
     verdict.unmet.sort_by_key(RefusalCause::follows_first_address);
@@ -238,6 +235,19 @@ fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterat
     let families = wanted_families(service);
     let place = |vip: &Vip| families.iter().position(|family| *family == IpFamily::of(vip.address));
     verdict.vips.sort_by_key(|vip| if vip.is_new { (true, place(vip)) } else { (false, None) });
+}
+
+fn add_refusal(verdict: &mut Verdict, cause: RefusalCause, family: IpFamily, is_optional: bool) {
+    if verdict.unmet.contains(&cause) {
+        return;
+    }
+    if is_optional {
+        verdict.notes.push(RefusalCause::SecondFamilyMissing { family, because: Box::new(cause) });
+    } else {
+        // `push` alone would allocate room for four causes, for each of thousands of pending Services.
+        verdict.unmet.reserve_exact(1);
+        verdict.unmet.push(cause);
+    }
 }
 
 #[cfg(test)]

@@ -237,7 +237,7 @@ impl<'a> Precedence<'a> {
     /// has named other Eips since the Service got the address.
     pub(crate) fn refusal_while_waiting_for(&self, service: &Service, address: IpAddr) -> Option<RefusalCause> {
         if self.lacks_eip_of(service, address) {
-            return Some(RefusalCause::WaitingForEip { service: service.id.clone(), address });
+            return Some(RefusalCause::WaitingForEip { address });
         }
         if has_changed_eip(service, address) != Some(false) {
             return None;

@@ -16,9 +16,9 @@ use ironlb_model::{
 
 use crate::allocation::Allocation;
 use crate::cause::RefusalCause;
-use crate::keep::{Need, refusal_if_served_by_other};
-use crate::verdict::is_sibling;
-use crate::verdict::{ServiceVerdict, Verdict};
+use crate::keep::refusal_if_served_by_other;
+use crate::need::Need;
+use crate::verdict::{ReleaseCause, ServiceVerdict, Verdict, is_sibling};
 
 /// Chosen: `kubectl apply` and GitOps tools write hundreds of objects in this time.
 const MOVES_AFTER: Duration = Duration::from_secs(20);
@@ -74,9 +74,8 @@ pub(crate) fn move_addresses(
             Correction::Move { new } => {
                 for Holder { service, index } in holders {
                     let verdict = &mut services[index].verdict;
-                    verdict.vips.push(allocation.take(service, new, eip, &Need::instead_of(address)));
-                    verdict.release(&[address]);
-                    verdict.corrected.push(address);
+                    verdict.vips.push(allocation.take(service, (new, eip), &Need::instead_of(address)));
+                    verdict.release(address, ReleaseCause::RangeCorrected);
                 }
             }
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ironlb_model::{ConditionStatus, IngressAddress, ServiceId, Snapshot};
 pub(crate) use ironlb_testkit::*;
 
-use crate::{Overlay, Plan, plan};
+use crate::{Overlay, Plan, RefusalCause, Verdict, plan};
 
 /// The plan with an empty [`Overlay`].
 pub(crate) fn planned(snapshot: &Snapshot) -> Plan {
@@ -30,7 +30,7 @@ pub(crate) fn after_plan(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
     let mut after = snapshot.clone();
     for entry in &plan.services {
         let (mut service, verdict) = ((*entry.service).clone(), &entry.verdict);
-        service.ingress.retain(|i| !matches!(i, IngressAddress::Ip(a) if verdict.released.contains(a)));
+        service.ingress.retain(|i| !matches!(i, IngressAddress::Ip(a) if verdict.releases(*a)));
         for vip in &verdict.vips {
             if !service.addresses().any(|held| held == vip.address) {
                 service.ingress.push(IngressAddress::Ip(vip.address));
@@ -49,4 +49,13 @@ pub(crate) fn after_plan(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
         after.services.insert(service.id.clone(), Arc::new(service));
     }
     after
+}
+
+pub(crate) fn released(verdict: &Verdict) -> Vec<IpAddr> {
+    verdict.released.iter().map(|release| release.address).collect()
+}
+
+/// The message of this cause for a plain Service.
+pub(crate) fn message_of(cause: &RefusalCause) -> String {
+    cause.message(&service("n/s"))
 }

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, EipIndex, IpFamily, PoolSize, Service, ServiceId, Snapshot};
 
-use crate::allocation::{Allocation, AllocationResult, Observer};
+use crate::allocation::{Allocation, Observer};
 use crate::binding::by_priority;
 use crate::cause::RefusalCause;
-use crate::keep::{Need, Pass};
+use crate::need::{Grant, Need, Pass};
 use crate::overlay::Overlay;
 use crate::plan::{Plan, observed_plan};
 use crate::precedence::{NotOffered, Offer};
@@ -119,7 +119,7 @@ impl Observer for Trace<'_> {
         service: &'a Service,
         need: &Need,
         pass: Pass,
-        outcome: &AllocationResult,
+        outcome: Result<Grant, &RefusalCause>,
     ) {
         if service.id != *self.id {
             return;
@@ -133,11 +133,11 @@ impl Observer for Trace<'_> {
         };
 
         // These two passes come after the last attempt to restore a remembered address.
-        let is_restored = outcome.as_ref().is_ok_and(|(address, _)| need.remembered == Some(*address));
+        let is_restored = outcome.is_ok_and(|(address, _)| need.remembered == Some(address));
         let is_lost = matches!(pass, Pass::Reserved | Pass::Any) && !is_restored;
         let lost = if is_lost { lost_address(allocation, service, need) } else { None };
 
-        let outcome = Some(outcome.clone().map(|(address, _)| address));
+        let outcome = Some(outcome.map(|(address, _)| address).map_err(RefusalCause::clone));
         let key = (need.family, need.remembered.filter(|_| need.only_restores));
         self.settled.insert(key, AddressSearch { family: need.family, sought, lost, eips: reports, outcome });
     }
@@ -172,14 +172,14 @@ impl Trace<'_> {
 }
 
 /// The kind of address that this pass looked for.
-fn find_sought(allocation: &Allocation<'_>, need: &Need, pass: Pass, outcome: &AllocationResult) -> Sought {
+fn find_sought(allocation: &Allocation<'_>, need: &Need, pass: Pass, outcome: Result<Grant, &RefusalCause>) -> Sought {
     match (pass, outcome) {
         (Pass::Requested, _) => need.requested.map_or(Sought::Any, Sought::Requested),
         // The Service has not taken the address yet, so another Service holds it.
-        (_, Ok((address, _))) if !allocation.taken.is_free(*address) => Sought::Shared(*address),
-        (Pass::Remembered, _) => need.remembered.map_or(Sought::Any, Sought::Remembered),
-        (Pass::Listed, Ok((address, _))) => Sought::Requested(*address),
-        (Pass::Reserved, Ok((address, _))) => Sought::Reserved(*address),
+        (_, Ok((address, _))) if !allocation.taken.is_free(address) => Sought::Shared(address),
+        (Pass::Cleared | Pass::Remembered, _) => need.remembered.map_or(Sought::Any, Sought::Remembered),
+        (Pass::Listed, Ok((address, _))) => Sought::Requested(address),
+        (Pass::Reserved, Ok((address, _))) => Sought::Reserved(address),
         _ => Sought::Any,
     }
 }
@@ -261,13 +261,13 @@ fn report_request<'a>(
     service: &'a Service,
     family: IpFamily,
     address: IpAddr,
-    outcome: &AllocationResult,
+    outcome: Result<Grant, &RefusalCause>,
 ) -> Vec<EipReport> {
     let asked = allocation.precedence.eip_of_request(service, address).ok();
     report_all(allocation, service, family, |allocation, eip, _| {
         if asked == Some(eip) {
             return match outcome {
-                Ok((address, _)) => EipFinding::Gives(*address),
+                Ok((address, _)) => EipFinding::Gives(address),
                 Err(reason) => EipFinding::Refused(reason.clone()),
             };
         }
@@ -285,10 +285,10 @@ fn report_without_search<'a>(
     allocation: &mut Allocation<'a>,
     service: &'a Service,
     family: IpFamily,
-    outcome: &AllocationResult,
+    outcome: Result<Grant, &RefusalCause>,
 ) -> Vec<EipReport> {
     report_all(allocation, service, family, |_, eip, _| match outcome {
-        Ok((address, from)) if *from == eip => EipFinding::Gives(*address),
+        Ok((address, from)) if from == eip => EipFinding::Gives(address),
         _ => EipFinding::NotAsked,
     })
 }

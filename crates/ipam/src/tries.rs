@@ -10,7 +10,7 @@ use ironlb_model::{Eip, IpFamily, Service, ServiceId, Snapshot, Timestamp};
 
 use crate::overlay::Tries;
 use crate::plan::Plan;
-use crate::verdict::ServiceVerdict;
+use crate::verdict::{Release, ReleaseCause, ServiceVerdict};
 
 /// Chosen: a conflict is listed for five minutes, and a Service that waits for days costs two writes an hour.
 const SHORTEST_PAUSE: Duration = Duration::from_mins(5);
@@ -56,7 +56,8 @@ impl TryMemory {
     /// other address. Returns the time at which the next pause ends.
     pub fn count_failures(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         for ServiceVerdict { service, verdict } in &plan.services {
-            for &address in &verdict.left_to_other_hosts {
+            for &Release { address, .. } in verdict.released.iter().filter(|one| one.cause == ReleaseCause::UsedByHost)
+            {
                 let family = IpFamily::of(address);
                 let entry = self.entries.entry((service.id.clone(), family)).or_default();
                 entry.uid.clone_from(&service.uid);

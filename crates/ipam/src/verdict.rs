@@ -32,6 +32,24 @@ pub struct Vip {
     pub shared_with: Option<ServiceId>,
 }
 
+/// An address that a Service gives up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Release {
+    pub address: IpAddr,
+    pub cause: ReleaseCause,
+}
+
+/// Why a Service gives up an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReleaseCause {
+    /// The user has corrected the range of its Eip.
+    RangeCorrected,
+    /// The address is new, and a host outside the cluster uses it.
+    UsedByHost,
+    /// The user has edited the Service, or two leaders gave out the address at the same time.
+    Other,
+}
+
 /// The kind of decision on a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg(test)]
@@ -62,11 +80,7 @@ pub struct Verdict {
     /// The addresses that the Service should hold, in the order of its status.
     pub vips: ShortVec<Vip>,
     /// The addresses that the Service releases.
-    pub released: Vec<IpAddr>,
-    /// The addresses in `released` that are replaced because the user has corrected the range of their Eip.
-    pub corrected: Vec<IpAddr>,
-    /// The new addresses in `released` that another host uses.
-    pub left_to_other_hosts: Vec<IpAddr>,
+    pub released: Vec<Release>,
     /// Held addresses that ironlb replaces as soon as the Eip that the user names now has a free address.
     pub outdated: Vec<IpAddr>,
     /// The addresses that the status has lost, of a family with several. The Service gets them back, now or later.
@@ -100,8 +114,6 @@ impl Verdict {
             ours,
             vips: ShortVec::new(),
             released: Vec::new(),
-            corrected: Vec::new(),
-            left_to_other_hosts: Vec::new(),
             outdated: Vec::new(),
             missing: Vec::new(),
             over_quota: Vec::new(),
@@ -126,11 +138,17 @@ impl Verdict {
         }
     }
 
-    /// Releases these held addresses, and drops the notes about them.
-    pub(crate) fn release(&mut self, addresses: &[IpAddr]) {
-        self.vips.retain(|vip| vip.is_new || !addresses.contains(&vip.address));
-        self.notes.retain(|note| !note.is_about(addresses));
-        self.released.extend(addresses);
+    /// Releases this held address, and drops the notes about it.
+    pub(crate) fn release(&mut self, address: IpAddr, cause: ReleaseCause) {
+        self.vips.retain(|vip| vip.is_new || vip.address != address);
+        self.notes.retain(|note| note.held_address() != Some(address));
+        self.released.push(Release { address, cause });
+    }
+
+    /// True if the Service releases this address.
+    #[must_use]
+    pub fn releases(&self, address: IpAddr) -> bool {
+        self.released.iter().any(|release| release.address == address)
     }
 
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {

@@ -112,7 +112,7 @@ pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
     for ServiceVerdict { service, verdict } in &plan.services {
         let Some(before) = record.0.get(&service.id) else { continue };
         let after = verdict.addresses().collect();
-        let (severity, result) = with_source_ranges(predict_result(verdict, before, &after), service);
+        let (severity, result) = with_source_ranges(predict_result(service, verdict, before, &after), service);
         let gain = describe_gain(&service.id, verdict, before);
         let is_hidden = verdict.vips.iter().any(|vip| vip.is_hidden && before.contains(&vip.address));
         rows.push(Row {
@@ -130,7 +130,12 @@ pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
     with_sharing(with_hidden(rows), record, held, "CHANGES")
 }
 
-fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet<IpAddr>) -> (Severity, String) {
+fn predict_result(
+    service: &Service,
+    verdict: &Verdict,
+    before: &BTreeSet<IpAddr>,
+    after: &BTreeSet<IpAddr>,
+) -> (Severity, String) {
     if verdict.ours.is_err() {
         return (Severity::Error, "NOT SERVED: check serviceSelection and loadBalancerClass".to_owned());
     }
@@ -139,7 +144,7 @@ fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet
     let causes = causes.filter(|cause| !matches!(cause, RefusalCause::SecondFamilyMissing { .. }));
     // The first cause counts, but the warning must not hide an error.
     let cause = causes.min_by_key(|cause| matches!(cause, RefusalCause::HeldAgainstSelectors { .. }));
-    let because = cause.map_or_else(String::new, |cause| format!(": {}: {cause}", cause.reason()));
+    let because = cause.map_or_else(String::new, |cause| format!(": {}: {}", cause.reason(), cause.message(service)));
 
     if !before.is_subset(after) {
         return (Severity::Error, format!("ADDRESS CHANGES{because}"));

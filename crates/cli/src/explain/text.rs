@@ -4,7 +4,7 @@ use ironlb_diagnose::{NOT_ANNOUNCED, PeerResult, VipReport, counted, named, name
 use ironlb_ipam::{EipFinding, EipReport, LostAddress};
 use ironlb_k8s::time::api_time;
 use ironlb_model::well_known::condition::ANNOUNCED;
-use ironlb_model::{Condition, ConditionStatus, Endpoints, IngressAddress, IpFamily, NodeName, Part};
+use ironlb_model::{Condition, ConditionStatus, Endpoints, IngressAddress, IpFamily, NodeName, Part, Service};
 
 use crate::explain::{Page, next, words};
 use crate::output::Screen;
@@ -76,7 +76,8 @@ fn show_eips(screen: &mut Screen, page: &Page<'_>) {
         } else {
             with_rest(table.lines(), search.eips.len())
         };
-        screen.section(&words::search(search, page), plain(search.lost.as_ref().map(lost_address)).chain(eips));
+        let lost = search.lost.as_ref().map(|lost| lost_address(lost, &page.explanation.service));
+        screen.section(&words::search(search, page), plain(lost).chain(eips));
     }
 }
 
@@ -84,9 +85,9 @@ fn was_tried(report: &EipReport) -> bool {
     matches!(report.finding, EipFinding::Holds(_) | EipFinding::Gives(_) | EipFinding::Refused(_))
 }
 
-fn lost_address(lost: &LostAddress) -> String {
+fn lost_address(lost: &LostAddress, service: &Service) -> String {
     let why = match (&lost.because, lost.held_by.as_slice()) {
-        (Some(reason), _) => format!("{}: {reason}", reason.reason()),
+        (Some(reason), _) => format!("{}: {}", reason.reason(), reason.message(service)),
         (None, []) => "it is not free".to_owned(),
         (None, holders) => format!("Service {} holds it", words::list(holders)),
     };
@@ -106,7 +107,7 @@ fn addresses(page: &Page<'_>) -> Vec<String> {
     }
 
     let mut lines: Vec<String> = page.explanation.vips.iter().map(vip).collect();
-    lines.extend(verdict.released.iter().map(|address| format!("{address} is released")));
+    lines.extend(verdict.released.iter().map(|release| format!("{} is released", release.address)));
     if lines.is_empty() {
         lines.push("none".to_owned());
     }

@@ -10,13 +10,13 @@ use ironlb_model::{EipIndex, Service, Sharing};
 
 use super::{Allocation, AllocationResult};
 use crate::cause::{NotShared, OtherService, RefusalCause};
-use crate::keep::Need;
+use crate::need::{Grant, Need};
 use crate::sharers::have_same_nodes;
 use crate::sharing;
 
 impl<'a> Allocation<'a> {
     /// An address that Services with the same sharing key hold.
-    pub(super) fn allocate_shared(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+    pub(super) fn address_of_key(&mut self, service: &'a Service, need: &Need) -> Option<Grant> {
         service.sharing_key()?;
         // The address that the Service held before comes first.
         let remembered = need.remembered.filter(|address| !self.taken.is_free(*address));
@@ -25,7 +25,7 @@ impl<'a> Allocation<'a> {
 
         let offered = self.offered_now(service, need);
         let mut joinable = held.into_iter().filter_map(|address| self.join_by_key(service, need, address).ok());
-        joinable.find(|(address, eip)| offered.contains(eip) || self.asks_to_join(service, need, *address)).map(Ok)
+        joinable.find(|(address, eip)| offered.contains(eip) || self.asks_to_join(service, need, *address))
     }
 
     /// True if more than the key of another project leads the Service to this address.
@@ -50,10 +50,10 @@ impl<'a> Allocation<'a> {
     }
 
     /// The address of the deleted Service with this name, if the search for a free address could give it.
-    pub(super) fn allocate_former(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+    pub(super) fn address_before_deletion(&mut self, service: &'a Service, need: &Need) -> Option<Grant> {
         let former = *self.overlay.former.get(&(service.id.clone(), need.family))?;
         let eip = self.offered_now(service, need).into_iter().find(|eip| self.pools.pool(*eip).contains(former))?;
-        (self.allocate_from(eip, service, need) == Ok(former)).then_some(Ok((former, eip)))
+        (self.allocate_from(eip, service, need) == Ok(former)).then_some((former, eip))
     }
 
     /// `None` if the Service has no sharing key, or if these Eips allow all sharing and no holder has the key.

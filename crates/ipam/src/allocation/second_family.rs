@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use ironlb_model::{IpFamily, Service};
 
 use super::Allocation;
-use crate::keep::{Need, Pass};
+use crate::need::{Need, Outcome, Pass};
 use crate::precedence::check_open;
 use crate::requested::wanted_families;
 use crate::verdict::Vip;
@@ -35,7 +35,7 @@ impl<'a> Allocation<'a> {
     fn first_addresses(&mut self, service: &'a Service, vips: &[Vip], needs: &[Need], family: IpFamily) -> Vec<IpAddr> {
         let mut first = Vec::from_iter(vips.iter().map(|vip| vip.address).filter(|vip| IpFamily::of(*vip) != family));
         for need in needs.iter().filter(|need| need.family != family) {
-            if need.outcome == Some(Ok(())) {
+            if need.outcome == Outcome::Met {
                 first.retain(|address| !need.replaces.contains(address));
                 continue;
             }
@@ -45,7 +45,7 @@ impl<'a> Allocation<'a> {
             }));
             // Only a sharing key can lead out of the step in the last pass.
             if need.is_open(Pass::Any) {
-                first.extend(self.allocate_shared(service, need).and_then(Result::ok).map(|(address, _)| address));
+                first.extend(self.address_of_key(service, need).map(|(address, _)| address));
             }
         }
         first

@@ -9,73 +9,6 @@ use ironlb_model::Transport;
 use super::*;
 use crate::testing::{ip, service, variant};
 
-/// Each variant has a number. The compiler demands a number for a new variant.
-fn number(reason: &RefusalCause) -> usize {
-    match reason {
-        RefusalCause::NoEip { .. } => 0,
-        RefusalCause::NoEipForProtocol { .. } => 1,
-        RefusalCause::EipNotFound { .. } => 2,
-        RefusalCause::EipDeleting { .. } => 3,
-        RefusalCause::EipDisabled { .. } => 4,
-        RefusalCause::EipUnreadable { .. } => 5,
-        RefusalCause::EipNotForService { .. } => 6,
-        RefusalCause::EipInOverlap { .. } => 7,
-        RefusalCause::EipFull { .. } => 8,
-        RefusalCause::WrongFamily { .. } => 9,
-        RefusalCause::RequestUnreadable { .. } => 10,
-        RefusalCause::RequestWrongFamily { .. } => 11,
-        RefusalCause::RequestOutsideEip { .. } => 12,
-        RefusalCause::RequestOutsideEveryEip { .. } => 13,
-        RefusalCause::RequestExcluded { .. } => 14,
-        RefusalCause::RequestInOverlap { .. } => 15,
-        RefusalCause::RequestTaken { .. } => 16,
-        RefusalCause::SharingForbidden { .. } => 17,
-        RefusalCause::SharingWouldMoveOwner { .. } => 18,
-        RefusalCause::HeldByOther { .. } => 19,
-        RefusalCause::OpenElbRunning { .. } => 20,
-        RefusalCause::OpenElbAfterTakeOver { .. } => 38,
-        RefusalCause::StatusContended { .. } => 21,
-        RefusalCause::PoolMissing { .. } => 22,
-        RefusalCause::HeldOutsideEip { .. } => 23,
-        RefusalCause::VipInExternalIps { .. } => 39,
-        RefusalCause::ExternalIpTaken { .. } => 40,
-        RefusalCause::ExternalIpNotAnnounced { .. } => 41,
-        RefusalCause::SharedClash { .. } => 24,
-        RefusalCause::SecondFamilyMissing { .. } => 25,
-        RefusalCause::QuotaExceeded { .. } => 26,
-        RefusalCause::Reserved { .. } => 27,
-        RefusalCause::HeldAgainstReservation { .. } => 29,
-        RefusalCause::HeldByOlderRule { .. } => 30,
-        RefusalCause::InConflict { .. } => 31,
-        RefusalCause::InfrastructureAddress { .. } => 32,
-        RefusalCause::HeldInUse { .. } => 33,
-        RefusalCause::SharingNotRequested { .. } => 34,
-        RefusalCause::HeldInOtherEip { .. } => 35,
-        RefusalCause::SharedByOlderRule { .. } => 36,
-        RefusalCause::OtherLoadBalancer { .. } => 37,
-        RefusalCause::WaitingForEip { .. } => 42,
-        RefusalCause::RequestIgnored { .. } => 43,
-        RefusalCause::RequestsDisagree { .. } => 44,
-        RefusalCause::NoLongerSelected { .. } => 28,
-        RefusalCause::HeldExcluded { .. } => 45,
-        RefusalCause::PausedAfterConflicts { .. } => 50,
-        RefusalCause::HeldAgainstSelectors { .. } => 51,
-        RefusalCause::HeldInConflict { .. } => 46,
-        RefusalCause::RequestsSwapped { .. } => 47,
-        RefusalCause::ExternalIpWithSourceRanges { .. } => 48,
-        RefusalCause::CalicoRequest { .. } => 49,
-        RefusalCause::UnservedWithoutEip { .. } => 52,
-        RefusalCause::UnservedOverLimit { .. } => 53,
-        RefusalCause::NoRoomForFamily { .. } => 54,
-        RefusalCause::EipForOtherNamespaces { .. } => 55,
-        RefusalCause::FamilyClosed { .. } => 56,
-        RefusalCause::RangesOnlyInAnnotation => 57,
-        RefusalCause::SecondFamilyRuledOut { .. } => 58,
-    }
-}
-
-const COUNT: usize = 59;
-
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
 }
@@ -91,7 +24,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::NoEip { family },
         RefusalCause::NoEipForProtocol { protocol: Announcement::Layer2, family },
         RefusalCause::EipNotFound { eip: eip() },
-        RefusalCause::WaitingForEip { service: reader.id.clone(), address },
+        RefusalCause::WaitingForEip { address },
         RefusalCause::EipDeleting { eip: eip() },
         RefusalCause::EipDisabled { eip: eip() },
         RefusalCause::EipUnreadable { eip: eip() },
@@ -139,7 +72,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::SharingWouldMoveOwner { address, by: by() },
         RefusalCause::InfrastructureAddress { address, by: User::Node("n1".into()) },
         RefusalCause::HeldInUse { address, by: User::Router("tor".to_owned()) },
-        RefusalCause::HeldByOther { service: reader.id.clone(), address, by: None, uncovered: Vec::new() },
+        RefusalCause::HeldByOther { address, by: None, uncovered: Vec::new() },
         RefusalCause::OpenElbRunning { what: vec!["Deployment openelb-system/openelb-controller".to_owned()] },
         RefusalCause::OtherLoadBalancer {
             other: OtherLoadBalancer {
@@ -187,9 +120,9 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
 #[test]
 fn each_cause_says_what_to_do() {
     let all = all_reasons();
-    assert_eq!(all.iter().map(number).collect::<BTreeSet<_>>(), (0..COUNT).collect());
+    assert_eq!(BTreeSet::from_iter(all.iter().map(variant)), BTreeSet::from_iter(advice::CAUSES.iter().copied()));
     for cause in &all {
-        let (name, text) = (variant(cause), cause.to_string());
+        let (name, text) = (variant(cause), cause.message(&service("shop/reader")));
         assert_ne!(cause.reason().severity(), ironlb_model::Severity::Info, "{name}");
         // The text says what is wrong, and then what to do.
         assert!(text.len() > 40, "{name}: {text}");
@@ -204,11 +137,11 @@ fn no_message_has_details_of_services_in_another_namespace() {
     let (own, other_tenant) = (service("shop/reader"), service("elsewhere/reader"));
     let web = ServiceId::new("shop", "web");
     for (to_own, to_other_tenant) in all_reasons_for(&own).iter().zip(all_reasons_for(&other_tenant)) {
-        let text = to_other_tenant.to_string();
+        let text = to_other_tenant.message(&other_tenant);
         let has_details = ["shop/web", "port 80"].iter().any(|detail| text.contains(detail));
         assert!(!has_details, "{text}");
         // `unnamed` has the name for users who may read the whole cluster.
-        let names_it = to_own.to_string().contains("Service shop/web");
+        let names_it = to_own.message(&own).contains("Service shop/web");
         assert_eq!(to_own.unnamed(), None, "{text}");
         assert_eq!(to_other_tenant.unnamed().map(|(other, _)| other), names_it.then_some(&web), "{text}");
     }
@@ -217,7 +150,7 @@ fn no_message_has_details_of_services_in_another_namespace() {
 #[test]
 fn taken_address_is_promised_once_it_is_free_unless_two_services_wait_for_each_other() {
     for cause in all_reasons().iter().filter(|cause| cause.reason() == Reason::AddressTaken) {
-        let text = cause.to_string();
+        let text = cause.message(&service("shop/reader"));
         let before_sharing = text.split("to share").next().unwrap();
 
         let is_swap = matches!(cause, RefusalCause::RequestsSwapped { .. });

@@ -236,7 +236,7 @@ fn refused_request_moves_no_service_and_names_the_host() {
         snapshot(&[two(ConflictDetection::Enforce)], &[service("n/b").holds(&["10.0.0.2"]).requested(&["10.0.0.1"])]);
     let plan = plan(&snapshot, &claimed(&["10.0.0.1"]));
     assert_eq!(vips(&plan, "n/b"), ips(&["10.0.0.2"]));
-    let said = plan.verdict(&ServiceId::new("n", "b")).unwrap().unmet[0].to_string();
+    let said = message_of(&plan.verdict(&ServiceId::new("n", "b")).unwrap().unmet[0]);
     assert!(
         said.contains(
             "MAC address 02:00:00:00:00:ee uses the requested address 10.0.0.1 of Eip a, according to node n1"
@@ -258,7 +258,7 @@ fn message_of_a_full_eip_mentions_the_conflict() {
     let full = |overlay: &Overlay, services: &[Service]| {
         let plan = plan(&snapshot(&[two(ConflictDetection::Enforce)], services), overlay);
         match plan.verdict(&ServiceId::new("n", "b")).unwrap().unmet.as_slice() {
-            [reason @ RefusalCause::EipFull { used: 2, total: 2, .. }] => reason.to_string(),
+            [reason @ RefusalCause::EipFull { used: 2, total: 2, .. }] => message_of(reason),
             other => panic!("{other:?}"),
         }
     };

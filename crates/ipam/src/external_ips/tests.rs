@@ -16,7 +16,7 @@ fn internal(id: &str, addresses: &[&str]) -> Service {
 
 fn notes(plan: &Plan, id: &str) -> String {
     let verdict = plan.verdict(&ServiceId::parse(id).unwrap()).unwrap();
-    verdict.notes.iter().map(ToString::to_string).collect()
+    verdict.notes.iter().map(message_of).collect()
 }
 
 #[test]

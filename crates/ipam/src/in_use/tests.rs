@@ -90,10 +90,10 @@ fn no_service_gets_an_address_in_use() {
         assert_eq!(vips(&plan, "n/requests"), ips(&[]), "{used}");
         assert_eq!(reasons(&plan, "n/requests"), ["InfrastructureAddress"], "{used}");
         let verdict = plan.verdict(&ServiceId::new("n", "requests")).unwrap();
-        assert!(verdict.unmet[0].to_string().contains(user), "{used}: {}", verdict.unmet[0]);
+        assert!(message_of(&verdict.unmet[0]).contains(user), "{used}: {:?}", verdict.unmet[0]);
         assert_eq!(vips(&plan, "n/s"), ips(&[free]), "{used}");
         assert_eq!(reasons(&plan, "n/t"), ["EipFull"], "{used}");
-        assert!(plan.verdict(&ServiceId::new("n", "t")).unwrap().unmet[0].to_string().contains("1 of 1"), "{used}");
+        assert!(message_of(&plan.verdict(&ServiceId::new("n", "t")).unwrap().unmet[0]).contains("1 of 1"), "{used}");
     }
 }
 
@@ -116,8 +116,8 @@ fn refusal_that_rests_on_a_report_names_the_node() {
         let plan = planned(&snapshot);
 
         let refusal = &plan.verdict(&ServiceId::new("n", "s")).unwrap().unmet[0];
-        assert_eq!(variant(&refusal), reason, "{addresses}: {refusal}");
-        assert!(refusal.to_string().contains("node n3"), "{addresses}: {refusal}");
+        assert_eq!(variant(&refusal), reason, "{addresses}: {refusal:?}");
+        assert!(message_of(&refusal).contains("node n3"), "{addresses}: {refusal:?}");
     }
 }
 
@@ -126,7 +126,7 @@ fn message_names_the_user_of_the_last_address() {
     let snapshot = two_nodes(&[eip("a", "192.168.0.3").default_eip()], &[service("n/s")]);
     let plan = planned(&snapshot);
     assert_eq!(reasons(&plan, "n/s"), ["InfrastructureAddress"]);
-    assert!(plan.services[0].verdict.unmet[0].to_string().contains("node n2"));
+    assert!(message_of(&plan.services[0].verdict.unmet[0]).contains("node n2"));
 }
 
 /// These addresses only seem to be in use, so a Service must get them.
@@ -204,7 +204,7 @@ fn status_from_another_load_balancer_is_not_adopted() {
         assert_eq!(vips(&plan, "n/s"), ips(&[]), "{written:?}");
         let causes = if written.len() == 1 { &["HeldByOther"][..] } else { &["HeldByOther", "UnservedWithoutEip"] };
         assert_eq!(reasons(&plan, "n/s"), causes, "{written:?}");
-        assert!(plan.services[0].verdict.unmet[0].to_string().contains(written[0]));
+        assert!(message_of(&plan.services[0].verdict.unmet[0]).contains(written[0]));
 
         // When the Service is no longer ours, the addresses of the other load balancer stay.
         let leaving = with_reason(service("n/s").holds(written), "OtherLoadBalancer", 1).with(|s| {
@@ -271,7 +271,7 @@ fn eip_can_allow_an_address_of_a_node_but_not_that_of_a_router() {
                 "{address}"
             );
             assert!(
-                verdict.unmet.iter().all(|why| why.to_string().contains("allowNodeAddresses") == allowed),
+                verdict.unmet.iter().all(|why| message_of(why).contains("allowNodeAddresses") == allowed),
                 "{address}"
             );
         }

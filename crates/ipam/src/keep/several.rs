@@ -7,8 +7,9 @@ use std::net::IpAddr;
 
 use ironlb_model::{IpFamily, Record, Service, ShortVec};
 
-use super::{Draft, Need, Pass, View, is_held};
+use super::{Draft, View, is_held};
 use crate::cause::RefusalCause;
+use crate::need::{Need, Outcome, Pass};
 use crate::requested::wanted_families;
 use crate::verdict::is_sibling;
 
@@ -30,9 +31,9 @@ pub(crate) fn is_superseded(need: &Need, all: &[Need], pass: Pass) -> bool {
     let mut rivals =
         all.iter().filter(|other| other.family == need.family && other.only_restores != need.only_restores);
     if need.only_restores {
-        return rivals.any(|new| new.outcome == Some(Ok(())));
+        return rivals.any(|new| new.outcome == Outcome::Met);
     }
-    pass > Pass::Remembered && rivals.any(|former| former.outcome.is_some())
+    pass > Pass::Remembered && rivals.any(|former| former.outcome != Outcome::Open)
 }
 
 impl Draft<'_> {
@@ -60,7 +61,7 @@ impl Draft<'_> {
             let others = self.verdict.held_or_missing().filter(|address| IpFamily::of(*address) != need.family);
             if others.count() >= Record::MAX_ADDRESSES {
                 need.remembered = None;
-                need.outcome.get_or_insert(Err(RefusalCause::NoRoomForFamily { family: need.family }));
+                need.settle(Outcome::Refused(RefusalCause::NoRoomForFamily { family: need.family }));
             }
         }
     }
@@ -90,7 +91,7 @@ impl Draft<'_> {
             return;
         }
 
-        let is_decided = |address| self.verdict.released.contains(&address) || self.verdict.holds(address);
+        let is_decided = |address| self.verdict.releases(address) || self.verdict.holds(address);
         let unserved = service.addresses().filter(|address| !is_decided(*address));
         let (over_limit, without_eip): (Vec<IpAddr>, Vec<IpAddr>) =
             unserved.partition(|address| is_held(service, *address, view.snapshot, view.pools));

@@ -101,7 +101,11 @@ fn only_a_change_by_the_user_moves_an_address() {
         let plan = planned(&snapshot(&eips, &[one]));
 
         assert_eq!(vips(&plan, "n/s"), ips(&[want]), "{what}");
-        assert_eq!(plan.services[0].verdict.released, if released { ips(&["10.0.0.5"]) } else { vec![] }, "{what}");
+        assert_eq!(
+            crate::testing::released(&plan.services[0].verdict),
+            if released { ips(&["10.0.0.5"]) } else { vec![] },
+            "{what}"
+        );
     }
 }
 
@@ -367,7 +371,7 @@ fn leaving_service_releases_only_addresses_from_ironlb() {
         let snapshot = snapshot(std::slice::from_ref(&pool), &[one]);
 
         assert_eq!(kind(&snapshot, "n/s"), kind_wanted, "{what}");
-        assert_eq!(planned(&snapshot).services[0].verdict.released, released, "{what}");
+        assert_eq!(crate::testing::released(&planned(&snapshot).services[0].verdict), released, "{what}");
         assert!(vips(&planned(&snapshot), "n/s").is_empty(), "{what}");
     }
 }
@@ -473,7 +477,7 @@ fn message_names_each_address_that_a_migration_would_stop() {
             serves_classless: true,
         });
 
-        let message = planned(&snapshot).services[0].verdict.unmet[0].to_string();
+        let message = message_of(&planned(&snapshot).services[0].verdict.unmet[0]);
 
         let named = message.split("; ").find_map(|part| Some(part.split_once(" would stop in a migration")?.0));
         assert_eq!(named, stops, "{message}");

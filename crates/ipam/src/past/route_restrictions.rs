@@ -63,7 +63,7 @@ impl RouteRestrictions {
     /// could otherwise erase the entry by editing annotations, and then undo the edit.
     pub(super) fn condition(&self, service: &Service, verdict: &Verdict, unannounced: &[IpAddr]) -> Option<Condition> {
         let is_vip = |address: &IpAddr| verdict.vips.iter().any(|vip| vip.address == *address);
-        let unserved = service.addresses().filter(|address| !is_vip(address) && !verdict.released.contains(address));
+        let unserved = service.addresses().filter(|address| !is_vip(address) && !verdict.releases(*address));
         let unserved = unserved.map(|address| {
             let before = service.past.marks(address);
             let is_unserved = before.is_unserved || !verdict.vips.is_empty();

@@ -111,7 +111,7 @@ fn dual_stack_service_gets_one_address_of_each_family() {
     let single = service("n/s").holds(&["10.0.0.2", "fd00::2"]);
     let plan = planned(&snapshot(&[four(), six()], &[single]));
     assert_eq!(vips(&plan, "n/s"), ips(&["10.0.0.2"]), "the user removed a family");
-    assert_eq!(plan.services[0].verdict.released, ips(&["fd00::2"]));
+    assert_eq!(released(&plan.services[0].verdict), ips(&["fd00::2"]));
 }
 
 #[test]

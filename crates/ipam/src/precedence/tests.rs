@@ -197,7 +197,7 @@ fn next_eip_is_used_if_one_is_full() {
     assert_eq!(vips(&plan, "n/s1"), ips(&["10.0.1.1"]));
     assert_eq!(vips(&plan, "n/s2"), ips(&["10.0.2.1"]));
     assert_eq!(reasons(&plan, "n/s3"), ["EipFull"], "a Service with bound Eips never gets the default Eip");
-    let text = plan.services[3].verdict.unmet[0].to_string();
+    let text = message_of(&plan.services[3].verdict.unmet[0]);
     assert!(text.contains("3 of 3 in use in Eip c, a, b"), "{text}");
 }
 

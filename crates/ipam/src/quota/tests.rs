@@ -120,7 +120,7 @@ fn message_has_the_number_of_addresses_and_the_limit() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip().quota(1);
     let services = [service("n/a").holds(&["10.0.0.1"]), service("n/b").holds(&["10.0.0.2"]), service("n/s")];
     let plan = planned(&snapshot(&[pool], &services));
-    let said = plan.services[2].verdict.unmet[0].to_string();
+    let said = message_of(&plan.services[2].verdict.unmet[0]);
     assert!(said.starts_with("namespace n has 2 addresses from Eip a, which allows 1;"), "{said}");
 }
 

@@ -97,7 +97,7 @@ fn refused_request_names_the_reservation() {
     let plan = planned(&snapshot(std::slice::from_ref(&pool), &[other]));
     assert_eq!(vips(&plan, "n/a"), ips(&["10.0.0.2"]));
     assert_eq!(reasons(&plan, "n/a"), ["Reserved"]);
-    let said = plan.services[0].verdict.unmet[0].to_string();
+    let said = message_of(&plan.services[0].verdict.unmet[0]);
     assert!(said.contains("reserved for other Services in Eip a (spec.reservations[0])"), "{said}");
 
     let owner = service("n/web").requested(&["10.0.0.1"]);
@@ -140,7 +140,7 @@ fn reserved_addresses_are_not_free_for_others() {
     let services = [service("n/a").holds(&["10.0.0.1"]), service("n/b").holds(&["10.0.0.2"]), service("n/c")];
     let full = snapshot(&[pool()], &services);
     let plan = planned(&full);
-    let said = plan.services[2].verdict.unmet[0].to_string();
+    let said = message_of(&plan.services[2].verdict.unmet[0]);
     assert!(said.starts_with("no free address: 2 of 2 in use in Eip a, 2 more reserved (spec.reservations)"), "{said}");
     // The message for other Services does not depend on whether a reserved address is held, so no new Event is sent.
     let mut held = full.clone();

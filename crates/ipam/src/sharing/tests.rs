@@ -91,7 +91,7 @@ fn two_new_services_of_one_plan_share_by_the_same_rule() {
     assert_eq!(vips(&plan, "n/a"), ips(&["10.0.0.1"]));
     assert_eq!(vips(&plan, "n/b"), ips(&["10.0.0.1"]));
     assert_eq!(reasons(&plan, "n/c"), ["RequestTaken"]);
-    let text = plan.services[2].verdict.unmet[0].to_string();
+    let text = message_of(&plan.services[2].verdict.unmet[0]);
     assert!(text.contains("Service n/b"), "{text}");
     assert!(text.contains("port 81/TCP"), "{text}");
 }
@@ -124,7 +124,7 @@ fn later_holder_loses_the_address_after_a_race_of_two_leaders() {
     ));
     assert_eq!(vips(&plan, "n/b"), ips(&["10.0.0.1"]), "the one that got it first, not the older one");
     assert_eq!(vips(&plan, "n/a"), ips(&["10.0.0.2"]));
-    assert_eq!(plan.services[0].verdict.released, ips(&["10.0.0.1"]));
+    assert_eq!(released(&plan.services[0].verdict), ips(&["10.0.0.1"]));
     assert_eq!(reasons(&plan, "n/b"), Vec::<&str>::new(), "its condition has no note");
 
     // Different ports do not justify it, because no Service requested to share.
@@ -175,7 +175,7 @@ fn service_with_a_foreign_status_loses_the_address_to_its_holder() {
         assert_eq!(vips(&plan, "n/g"), ips(&["10.0.0.1"]), "{what}");
         assert_eq!(reasons(&plan, "n/g"), Vec::<&str>::new(), "{what}");
         let verdict = plan.verdict(&ServiceId::new("n", "w")).unwrap();
-        assert_eq!(verdict.released, ips(&["10.0.0.1"]), "{what}");
+        assert_eq!(released(verdict), ips(&["10.0.0.1"]), "{what}");
         assert!(verdict.addresses().all(|address| address != ips(&["10.0.0.1"])[0]), "{what}");
         assert_eq!(verdict.vips.len(), 1, "{what}");
     }
@@ -388,7 +388,7 @@ fn message_of_full_eip(sharing: Sharing, holder: Service) -> String {
     let pool = eip("a", "10.0.0.1/32").with(|e| e.sharing = sharing);
     let plan = planned(&snapshot(&[pool], &[holder.holds(&["10.0.0.1"]), service("m/new").key("k")]));
     assert_eq!(reasons(&plan, "m/new"), ["EipFull"]);
-    plan.verdict(&ServiceId::new("m", "new")).unwrap().unmet[0].to_string()
+    message_of(&plan.verdict(&ServiceId::new("m", "new")).unwrap().unmet[0])
 }
 
 #[test]

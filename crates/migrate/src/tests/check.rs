@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use ironlb_ipam::{Overlay, plan};
-use ironlb_model::{Labels, Namespace, OtherLoadBalancer, Product, ReportedInterface, Service, Severity, Snapshot};
+use ironlb_model::{
+    Labels, Namespace, OtherLoadBalancer, Product, ReportedInterface, Request, Service, Severity, Snapshot,
+};
 use ironlb_translate as translate;
 
 use super::*;
@@ -122,6 +124,20 @@ fn service_that_its_pool_refuses_is_a_warning_that_hides_no_error() {
 
     let warning = "keeps its address: NoLongerAdmitted";
     assert_rows("refused", &rows, &[warning, "AT RISK", warning]);
+}
+
+#[test]
+fn refusal_names_the_annotation_that_the_service_has() {
+    const OF_METALLB: &str = "metallb.io/address-pool";
+    let mut site = snapshot(&[POOL], &[], &[pending("a/x")]);
+    for service in site.services.values_mut().map(Arc::make_mut) {
+        service.wanted_eip = Some("typo".into());
+        service.eip_source = Request::Eip.annotations().find(|(_, name)| *name == OF_METALLB).map(|(source, _)| source);
+    }
+
+    let rows = before(&Record::default().renewed(&site, None), site);
+
+    assert!(rows[0].result.ends_with(&format!("correct annotation {OF_METALLB}")), "{}", rows[0].result);
 }
 
 #[test]

@@ -14,6 +14,8 @@ use crate::RefusalCause;
 /// The list of the causes is also a `match`, so a new cause does not compile without an entry.
 macro_rules! advice {
     (rows { $($cause:ident => $rows:path,)* } without_rows { $($($other:ident)|+ => $why:literal,)* }) => {
+        pub(super) const CAUSES: &[&str] = &[$(stringify!($cause),)* $($(stringify!($other),)+)*];
+
         fn all_rows() -> Vec<(&'static str, Vec<Row>)> {
             let _: fn(&RefusalCause) = |cause| match cause {
                 $(RefusalCause::$cause { .. })|* $($(| RefusalCause::$other { .. })+)* => {}

@@ -204,7 +204,7 @@ fn each_refusal_has_a_reason(planner: Planner, snapshot: &Snapshot) -> Result<()
         let has_result = !verdict.vips.is_empty() || !verdict.unmet.is_empty();
         check(verdict.ours.is_err() || has_result, || format!("{id} has neither address nor reason"))?;
         for reason in verdict.unmet.iter().chain(&verdict.notes) {
-            let text = reason.to_string();
+            let text = message_of(reason);
             check(!text.is_empty() && !reason.reason().fix().is_empty(), || format!("{id}: {reason:?} says nothing"))?;
         }
     }

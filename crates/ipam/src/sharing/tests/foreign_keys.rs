@@ -97,6 +97,6 @@ fn full_eip_says_why_the_key_was_not_enough() {
 
     let plan = planned(&snapshot(&[eip("lan", SHARED)], &services));
 
-    let message = plan.services[1].verdict.unmet.iter().map(ToString::to_string).collect::<String>();
+    let message = plan.services[1].verdict.unmet.iter().map(message_of).collect::<String>();
     assert!(message.contains("annotation ironlb.io/sharing-key"), "{message}");
 }

@@ -28,7 +28,9 @@ fn with_services_of(snapshot: &Snapshot, mut plan: Plan) -> Plan {
         let held: Vec<IpAddr> = entry.service.addresses().collect();
         let keeps: Vec<IpAddr> = entry.verdict.addresses().collect();
         if entry.verdict.ours.is_ok() {
-            entry.verdict.released = held.iter().copied().filter(|a| !keeps.contains(a)).collect();
+            let released = held.iter().copied().filter(|a| !keeps.contains(a));
+            entry.verdict.released =
+                released.map(|address| crate::Release { address, cause: crate::ReleaseCause::Other }).collect();
             for vip in &mut entry.verdict.vips {
                 vip.is_new = !held.contains(&vip.address);
             }
