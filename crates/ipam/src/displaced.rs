@@ -35,8 +35,9 @@ pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict]
         let command = suggestions
             .make_advice(service, verdict)
             .filter(|_| verdict.unmet.iter().all(RefusalCause::follows_first_address));
-        let advice = [verdict.advice.take(), warning_about_several(verdict), command];
-        verdict.advice = advice.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
+        for advice in [warning_about_several(verdict), command].into_iter().flatten() {
+            verdict.add_advice(advice);
+        }
     }
 }
 

@@ -56,6 +56,7 @@ mod in_use;
 mod keep;
 mod need;
 mod overlay;
+mod own_eip;
 mod past;
 mod plan;
 mod precedence;

@@ -17,7 +17,7 @@ use crate::requested::wanted_families;
 use crate::reserved::Reserved;
 use crate::taken::Taken;
 use crate::verdict::{ReleaseCause, ServiceVerdict, Verdict, Vip};
-use crate::{displaced, external_ips, hidden, range_correction};
+use crate::{displaced, external_ips, hidden, own_eip, range_correction};
 
 /// Which addresses each Service should hold, and why a Service does not get what it requests.
 ///
@@ -71,6 +71,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     drafts.run_last_pass(&mut allocation, observer);
 
     external_ips::add_notes(&mut drafts.services, &drafts.with_external_ips, &pools, &allocation.taken);
+    own_eip::advise(&mut allocation, &mut drafts.services);
     observer.on_end(&mut allocation);
     displaced::advise(allocation, &mut drafts.services, &drafts.with_displaced);
     hidden::mark(&mut drafts.services, snapshot);

@@ -267,8 +267,12 @@ impl<'a> Precedence<'a> {
             .collect::<Result<_, _>>()
     }
 
+    pub(crate) fn has_bound_eips(&self) -> bool {
+        !self.bound.is_empty()
+    }
+
     /// The Eips that are bound to this Service, by its namespace or by its labels.
-    fn bound_to(&mut self, service: &'a Service) -> Vec<EipIndex> {
+    pub(crate) fn bound_to(&mut self, service: &'a Service) -> Vec<EipIndex> {
         let pools = self.pools;
         let of_namespace = self.by_namespace.entry(&service.id.namespace).or_insert_with(|| {
             let in_namespace = |i: &EipIndex| matches_namespace(pools.eip(*i), &service.id.namespace, self.snapshot);

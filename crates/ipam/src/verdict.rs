@@ -94,8 +94,8 @@ pub struct Verdict {
     /// `externalIPs`. So a note on sharing can hide `AddressNotInEip`, which speakers also read from the condition
     /// `RouteRestrictions`.
     pub notes: Vec<RefusalCause>,
-    /// Text that follows the causes: which Eip rules out the others, and the kubectl command that replaces addresses
-    /// that are outside their Eip, excluded, or in conflict.
+    /// Text that follows the causes: which Eip rules out the others, which Eip the Service gets without its request,
+    /// and the kubectl command that replaces addresses that are outside their Eip, excluded, or in conflict.
     pub advice: Option<String>,
     /// True if another load balancer also serves the Service, and may write its status.
     pub is_served_by_other: bool,
@@ -143,6 +143,13 @@ impl Verdict {
         self.vips.retain(|vip| vip.is_new || vip.address != address);
         self.notes.retain(|note| note.held_address() != Some(address));
         self.released.push(Release { address, cause });
+    }
+
+    pub(crate) fn add_advice(&mut self, more: String) {
+        self.advice = Some(match self.advice.take() {
+            Some(before) => format!("{before}; {more}"),
+            None => more,
+        });
     }
 
     /// True if the Service releases this address.

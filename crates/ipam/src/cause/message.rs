@@ -24,6 +24,7 @@ const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address 
 
 /// It comes before the advice on sharing, because many users want to take the address over instead.
 const ONCE_FREE: &str = "this Service gets the address once it is free";
+const WAIT_OR_REQUEST: &str = "wait, or request another address";
 
 /// The parts of a message, in their order. A part may be empty.
 #[derive(Default)]
@@ -90,7 +91,8 @@ impl RefusalCause {
     fn text(&self, service: &Service) -> Text {
         let ServiceId { namespace, name } = &service.id;
         let annotation = service.eip_annotation();
-        let in_annotation = where_to_name_an_eip(service);
+        let in_annotation = where_to_name_an_eip(service, KEEP_BY_EIP);
+        let in_annotation_for_request = where_to_name_an_eip(service, KEEP_BY_REQUEST);
         let other_eip = how_to_name_another_eip(service);
         // The key would let the Service join an address whose node has none of its pods.
         let is_local = service.traffic_policy == TrafficPolicy::Local;
@@ -99,7 +101,7 @@ impl RefusalCause {
         match self {
             Self::NoEip { family } => Text::new(
                 "no Eip serves this Service: there is no Eip, or each one is bound to other Services or has \
-                     spec.autoAssign: false",
+                 spec.autoAssign: false",
             )
             .fix(format!("create an Eip with {family} addresses, or name an Eip {in_annotation}")),
             Self::NoEipForProtocol { protocol, family } => {
@@ -110,11 +112,11 @@ impl RefusalCause {
                 .fix(format!("create it, or correct annotation {annotation}")),
             Self::WaitingForEip { address } => Text::new(format!(
                 "this Service had {address} before its status was lost, and is waiting for an Eip with this \
-                     address"
+                 address"
             ))
             .fix(format!(
                 "create the Eip, or give the address up with `kubectl -n {namespace} annotate service {name} \
-                     {ALLOCATION}-`"
+                 {ALLOCATION}-`"
             )),
             Self::EipDeleting { eip } => Text::new(format!("Eip {eip} is being deleted")).fix(other_eip.to_string()),
             Self::EipDisabled { eip } => {
@@ -122,12 +124,12 @@ impl RefusalCause {
             }
             Self::EipUnreadable { eip } => Text::new(format!(
                 "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip allocates \
-                     no addresses"
+                 no addresses"
             ))
             .fix("correct the field that the Eip's conditions name"),
             Self::EipNotForService { eip } => Text::new(format!(
                 "Eip {eip} has spec.enforceSelectors: true, and its namespaces or selectors do not match this \
-                     Service"
+                 Service"
             ))
             .fix(format!(
                 "{other_eip}, or extend the Eip's spec.namespaces, spec.namespaceSelector or spec.serviceSelector"
@@ -136,16 +138,16 @@ impl RefusalCause {
                 .fix(format!("{other_eip}, or add this namespace to the Eip's spec.namespaces")),
             Self::FamilyClosed { family } => Text::new(format!(
                 "spec.loadBalancerSourceRanges has no {family} range, so this Service gets no new {family} \
-                     address, which would admit every client"
+                 address, which would admit every client"
             ))
             .fix(how_to_add_ranges(*family)),
             Self::RangesOnlyInAnnotation => Text::new(format!(
                 "kube-proxy ignores annotation {SOURCE_RANGES}, so this Service gets no new address, which would \
-                     admit every client"
+                 admit every client"
             ))
             .fix(
                 "copy the ranges to spec.loadBalancerSourceRanges, with at least one for each IP family of the \
-                     Service",
+                 Service",
             ),
             Self::EipInOverlap { eip, first } => {
                 Text::new(format!("every address of Eip {eip} is also in the older Eip {first}"))
@@ -218,7 +220,7 @@ impl RefusalCause {
             }
             Self::RequestUnreadable { problem } => Text::new(format!("invalid address request: {problem}")).fix(
                 "request one address, or one of each family separated by a comma; for each further address, \
-                     create another Service",
+                 create another Service",
             ),
             Self::RequestWrongFamily { address } => {
                 let family = IpFamily::of(*address);
@@ -230,10 +232,11 @@ impl RefusalCause {
                      address of the Service's family",
                 )
             }
-            Self::RequestOutsideEip { address, eip } => Text::new(format!(
-                "the requested address {address} is not in Eip {eip}"
-            ))
-            .fix(format!("request an address from this Eip, or name an Eip that has the address {in_annotation}")),
+            Self::RequestOutsideEip { address, eip } => {
+                Text::new(format!("the requested address {address} is not in Eip {eip}")).fix(format!(
+                    "request an address from this Eip, or name an Eip that has the address {in_annotation_for_request}"
+                ))
+            }
             Self::RequestOutsideEveryEip { address } => {
                 Text::new(format!("the requested address {address} is not in any Eip"))
                     .fix("request another address, or add this one to an Eip's spec.address")
@@ -251,10 +254,12 @@ impl RefusalCause {
             Self::RequestInOverlap { address, eip, first } => Text::new(format!(
                 "the requested address {address} is in Eip {eip} and in the older Eip {first}"
             ))
-            .fix(format!("name Eip {first} {in_annotation}, or remove the address from spec.address of Eip {first}")),
+            .fix(format!(
+                "name Eip {first} {in_annotation_for_request}, or remove the address from spec.address of Eip {first}"
+            )),
             Self::Reserved { address, eip, index } => Text::new(format!(
                 "the requested address {address} is reserved for other Services in Eip {eip} \
-                     (spec.reservations[{index}])"
+                 (spec.reservations[{index}])"
             ))
             .fix("request another address"),
             Self::PausedAfterConflicts { family, last } => {
@@ -270,49 +275,51 @@ impl RefusalCause {
             }
             Self::InConflict { address, eip, mac, node } => Text::new(format!(
                 "a host outside the cluster with MAC address {mac} uses the requested address {address} of Eip \
-                     {eip}, according to node {node}"
+                 {eip}, according to node {node}"
             ))
             .fix("request another address, or change that host's address and wait five minutes"),
             Self::RequestTaken { address, by, port: Some(port) } => {
                 let port = port_text(*port, by);
                 Text::new(format!("{by} has the requested address {address} and uses {port} as well"))
-                    .fix(ONCE_FREE)
+                    .fix(format!("{ONCE_FREE}; {WAIT_OR_REQUEST}"))
                     .or_share(format!("to share it, change a port and {SAME_KEY}{same_nodes}"))
             }
             Self::RequestTaken { address, by, port: None } => {
                 Text::new(format!("{by}, which ironlb does not serve, has the requested address {address}"))
-                    .fix(format!("{ONCE_FREE}; wait, or request another address"))
+                    .fix(format!("{ONCE_FREE}; {WAIT_OR_REQUEST}"))
             }
             Self::RequestsSwapped { address, held, by } => Text::new(format!(
                 "{by} has the requested address {address} and requests {held}, so each Service waits for the \
-                     other"
+                 other"
             ))
             .fix(format!(
                 "to swap them, request a third, free address for this Service, wait until the other one has \
-                     {held}, and then request {address} again"
+                 {held}, and then request {address} again"
             )),
             Self::SharingForbidden { address, by, sharing: Sharing::Namespace } => {
-                Text::new(format!("{by} has the requested address {address}")).fix(ONCE_FREE).or_share(format!(
-                    "to share it on other ports across namespaces, set the Eip's spec.sharing to Cluster (see \
+                Text::new(format!("{by} has the requested address {address}"))
+                    .fix(format!("{ONCE_FREE}; {WAIT_OR_REQUEST}"))
+                    .or_share(format!(
+                        "to share it on other ports across namespaces, set the Eip's spec.sharing to Cluster (see \
                      docs/eip.md for the risks) and {SAME_KEY}"
-                ))
+                    ))
             }
             Self::SharingForbidden { address, by, .. } => {
                 Text::new(format!("{by} has the requested address {address}"))
-                    .fix(format!("{ONCE_FREE}; the Eip does not allow sharing, so wait, or request another address"))
+                    .fix(format!("{ONCE_FREE}; the Eip does not allow sharing, so {WAIT_OR_REQUEST}"))
             }
             Self::SharingNotRequested { address, by } => Text::new(format!("{by} has the requested address {address}"))
-                .fix(ONCE_FREE)
+                .fix(format!("{ONCE_FREE}; {WAIT_OR_REQUEST}"))
                 .or_share(format!("to share it on other ports, {SAME_KEY}{same_nodes}")),
             Self::SharingWouldMoveOwner { address, by } => Text::new(format!(
                 "{by} has the requested address {address}, and sharing could change which node announces it, \
-                     because one of the Services has externalTrafficPolicy Local"
+                 because one of the Services has externalTrafficPolicy Local"
             ))
-            .fix(ONCE_FREE)
+            .fix(format!("{ONCE_FREE}; {WAIT_OR_REQUEST}"))
             .or_share(how_to_share_nodes(by)),
             Self::HeldByOther { address, by: Some(other), uncovered } => Text::new(format!(
                 "the status lists {address}, and {other} serves this Service, so ironlb does not change or \
-                     announce the address"
+                 announce the address"
             ))
             .fix(how_to_take_over(other.product, uncovered)),
             Self::HeldByOther { address, by: None, .. } => {
@@ -320,8 +327,8 @@ impl RefusalCause {
                 Text::new(format!("the status lists {address}, which ironlb did not allocate and no Eip can allocate"))
                     .fix(format!(
                         "to keep it, add it to an Eip (the address of a node also needs spec.allowNodeAddresses); to \
-                     release all addresses in the status and get a new one, after the other load balancer is gone, \
-                     run `{command}`"
+                         release all addresses in the status and get a new one, after the other load balancer is gone, \
+                         run `{command}`"
                     ))
             }
             Self::OtherLoadBalancer { other, class } => {
@@ -332,16 +339,16 @@ impl RefusalCause {
             Self::OpenElbAfterTakeOver { what } => Text::new(openelb_after_take_over(what)),
             Self::StatusContended { by: Some(by) } => Text::new(format!(
                 "{by} keeps reverting the status, so ironlb waits up to ten minutes before writing the address \
-                     again"
+                 again"
             ))
             .fix("make sure that only one controller serves this Service"),
             Self::StatusContended { by: None } => Text::new(
                 "another controller keeps clearing the status, so ironlb waits up to ten minutes before writing \
-                     the address again",
+                 the address again",
             )
             .fix(
                 "stop that controller (often left over from a previous load balancer; the API server's audit log \
-                     shows its name), and restart ironlb's controller to reset the backoff",
+                 shows its name), and restart ironlb's controller to reset the backoff",
             ),
             Self::NoLongerSelected { class: None, opt_in: OptIn::Mistaken } => Text::new(format!(
                 "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}, but the Service keeps its address"
@@ -390,16 +397,19 @@ impl RefusalCause {
                 Text::new(format!(
                     "{address} is in {place}, but this Service names Eip {named}; the Service keeps the address"
                 ))
-                .fix(format!("to stay, remove annotation {annotation}; to move, request an address of Eip {named}"))
+                .fix(format!(
+                    "to stay, request the present addresses and remove annotation {annotation}; to move, request \
+                     an address of Eip {named}"
+                ))
             }
             Self::HeldAgainstReservation { address, eip, index } => Text::new(format!(
                 "{address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]), but this \
-                     Service keeps it"
+                 Service keeps it"
             ))
             .fix("request another address to release it"),
             Self::HeldByOlderRule { address, requested } => Text::new(format!(
                 "this Service keeps {address}, which OpenELB 0.5 assigned from spec.loadBalancerIP, but the \
-                     annotation requests {requested}"
+                 annotation requests {requested}"
             ))
             .fix("to keep the address, remove the annotation; to move, remove spec.loadBalancerIP"),
             Self::RequestIgnored { by, requested } => {
@@ -437,28 +447,28 @@ impl RefusalCause {
                 Text::new(format!("{by} lists {address} in spec.externalIPs, so it may receive this Service's traffic"))
                     .fix(format!(
                         "remove the entry (an administrator can find that Service with `ironlb explain`); to share the \
-                     address on other ports, {SAME_KEY}, and {ALLOW_SHARING}"
+                         address on other ports, {SAME_KEY}, and {ALLOW_SHARING}"
                     ))
             }
             Self::ExternalIpTaken { address, by } => Text::new(format!(
                 "spec.externalIPs lists {address}, which is the address of {by}, so its clients may reach this \
-                     Service"
+                 Service"
             ))
             .fix(format!(
                 "remove the entry, and request the address with annotation {ADDRESSES} if this Service should get \
-                     it once it is free; to share it on other ports, {SAME_KEY}, and {ALLOW_SHARING}"
+                 it once it is free; to share it on other ports, {SAME_KEY}, and {ALLOW_SHARING}"
             )),
             Self::ExternalIpNotAnnounced { address, eip } => Text::new(format!(
                 "spec.externalIPs lists {address} of Eip {eip}, but ironlb does not announce it, because an entry \
-                     counts only for the first address of a Service, and only if it can be allocated"
+                 counts only for the first address of a Service, and only if it can be allocated"
             ))
             .fix(format!(
                 "to serve it as well, remove the entry and request the address for a second Service; to move to \
-                     it, set annotation {ADDRESSES}: {address}, {REPLACES}"
+                 it, set annotation {ADDRESSES}: {address}, {REPLACES}"
             )),
             Self::ExternalIpWithSourceRanges { address } => Text::new(format!(
                 "spec.externalIPs lists {address}, and kube-proxy may not apply loadBalancerSourceRanges to such \
-                     an entry, so it is not a request and any client may get through"
+                 an entry, so it is not a request and any client may get through"
             ))
             .fix(format!(
                 "remove the entry, and request the address with annotation {ADDRESSES}: {address}, {REPLACES}"
@@ -484,7 +494,7 @@ impl RefusalCause {
             }
             Self::NoRoomForFamily { family } => Text::new(format!(
                 "ironlb serves at most {MAX_ADDRESSES} addresses of a Service, so there is no room for an \
-                     {family} address"
+                 {family} address"
             ))
             .fix("release one of the others (see docs/services.md)"),
             Self::SecondFamilyMissing { family, because } => {
@@ -515,13 +525,18 @@ pub fn openelb_after_take_over(what: &[String]) -> String {
     )
 }
 
+/// How a Service that names a new Eip for one family keeps its address of the other. The new Eip alone would move that
+/// address. If it has both families, it can also give both to a Service that is created again, and it may be public.
+const KEEP_BY_EIP: &str = "choose an Eip without that family, and also list the Eip of that address, after a comma";
+/// The same if the Service has no choice, because only one Eip has its requested address.
+const KEEP_BY_REQUEST: &str = "also request that address, and list its Eip after a comma";
+
 /// The end of the advice "name an Eip".
-fn where_to_name_an_eip(service: &Service) -> impl fmt::Display {
+fn where_to_name_an_eip(service: &Service, keep_other_family: &str) -> impl fmt::Display {
     fmt::from_fn(move |f| {
         write!(f, "in annotation {}", service.eip_annotation())?;
-        // With the new Eip alone, the address of the other family would move.
         if wanted_families(service).len() > 1 {
-            f.write_str(" (if the Service has an address of the other family, also list its Eip, after a comma)")?;
+            write!(f, " (if the Service has an address of the other family, {keep_other_family})")?;
         }
         Ok(())
     })
@@ -529,7 +544,7 @@ fn where_to_name_an_eip(service: &Service) -> impl fmt::Display {
 
 fn how_to_name_another_eip(service: &Service) -> impl fmt::Display {
     let first = if service.requested.is_empty() { "" } else { "remove any request for an address of this Eip and " };
-    fmt::from_fn(move |f| write!(f, "{first}name another Eip {}", where_to_name_an_eip(service)))
+    fmt::from_fn(move |f| write!(f, "{first}name another Eip {}", where_to_name_an_eip(service, KEEP_BY_EIP)))
 }
 
 /// The advice for a Service whose address another load balancer serves. No Eip has the `uncovered` addresses.

@@ -1,10 +1,13 @@
 //! A cluster in which a user follows advice. The Service that needs the advice is always `n/s`.
 
 use std::collections::BTreeSet;
+use std::iter::successors;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, EipName, FamilyPolicy, OptIn, Pool, Service, ServiceId, Sharing, Snapshot};
+use ironlb_model::{
+    Eip, EipName, FamilyPolicy, IpFamily, OptIn, Pool, Service, ServiceId, Sharing, Snapshot, predecessor,
+};
 
 use crate::testing::*;
 use crate::{Overlay, TryMemory, Verdict, plan};
@@ -33,6 +36,12 @@ pub(super) fn pool(name: &str, addresses: &str) -> Eip {
 /// An Eip with both families that serves only on request. A Service that names it alone moves in both families.
 pub(super) fn spare() -> Eip {
     pool("b", "10.0.1.1-10.0.1.4, fd00:1::1-fd00:1::4").with(|e| e.auto_assign = false)
+}
+
+/// The advice for a second family: an Eip that has only IPv6, beside the Eip of the live address.
+pub(super) fn name_one_for_ipv6(cluster: &mut Cluster) {
+    cluster.create_eip(pool("six", "fd00:6::1").with(|e| e.auto_assign = false));
+    cluster.name("six,a");
 }
 
 #[derive(Clone)]
@@ -148,6 +157,22 @@ impl Cluster {
 
     pub(super) fn delete(&mut self, id: &str) {
         self.snapshot.services.remove(&ServiceId::parse(id).unwrap()).unwrap();
+    }
+
+    /// Gives each free address of this Eip and family to a Service of another team.
+    pub(super) fn fill(&mut self, eip: &EipName, family: IpFamily) {
+        let pool = self.snapshot.eips[eip].pool.clone();
+        for range in pool.ranges().iter().filter(|range| range.family() == family) {
+            for address in
+                successors(Some(range.last()), |one| predecessor(*one)).take_while(|one| range.contains(*one))
+            {
+                if self.held().iter().all(|(_, held)| *held != address) {
+                    let holder = other(&format!("team/s{}", self.snapshot.services.len()));
+                    let holder = holder.holds(&[&address.to_string()]).with(|s| s.families = [family].into());
+                    self.create(with_reason(holder, "Assigned", 0));
+                }
+            }
+        }
     }
 
     pub(super) fn create_eip(&mut self, eip: Eip) {

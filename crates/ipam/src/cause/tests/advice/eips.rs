@@ -9,7 +9,7 @@ use crate::testing::*;
 const NAME: &str = "name an Eip in annotation ironlb.io/eip";
 const NAME_ANOTHER: &str = "name another Eip in annotation ironlb.io/eip";
 const NAME_BOTH: &str = "name another Eip in annotation ironlb.io/eip (if the Service has an address of the other \
-    family, also list its Eip, after a comma)";
+    family, choose an Eip without that family, and also list the Eip of that address, after a comma)";
 const UNREQUEST_AND_NAME: &str = "remove any request for an address of this Eip and name another Eip";
 const EXPAND: &str = "expand spec.address";
 
@@ -40,9 +40,9 @@ pub(super) fn none() -> Vec<Row> {
         row("a live IPv4 address", cluster(&[on_request, spare()], &[dual().requested(&["10.0.0.1"])]))
             .fix("create an Eip with IPv6", |c| c.create_eip(pool("new", "fd00::1")), &["10.0.0.1", "fd00::1"])
             .fix(
-                "name an Eip in annotation ironlb.io/eip (if the Service has an address of the other family, also list",
-                |c| c.name("b,a"),
-                &["10.0.0.1", "fd00:1::1"],
+                "name an Eip in annotation ironlb.io/eip (if the Service has an address of the other family, choose",
+                name_one_for_ipv6,
+                &["10.0.0.1", "fd00:6::1"],
             ),
     ]
 }
@@ -58,6 +58,15 @@ pub(super) fn none_for_protocol() -> Vec<Row> {
 
 pub(super) fn not_found() -> Vec<Row> {
     let live = cluster(&[pool("a", A)], &[s().eip("a")]).then(|c| c.name("typo"));
+    let of_team = cluster(&[pool("a", A).for_namespace("n"), pool("public", B).default_eip()], &[s().eip("typo")]);
+    let of_team = row("a member of a team", of_team)
+        .fix("create it", |c| c.create_eip(pool("typo", "10.0.2.1")), &["10.0.2.1"])
+        .fix("correct annotation ironlb.io/eip", |c| c.name("a"), &["10.0.0.1"])
+        .fix(
+            "to get an address from Eip a instead, remove annotation ironlb.io/eip",
+            |c| c.set(|s| s.wanted_eip = None),
+            &["10.0.0.1"],
+        );
     [("new", cluster(&[pool("a", A)], &[s().eip("typo")])), ("a live address", live)]
         .map(|(name, cluster)| {
             row(name, cluster).fix("create it", |c| c.create_eip(pool("typo", B)), &["10.0.1.1"]).fix(
@@ -66,7 +75,9 @@ pub(super) fn not_found() -> Vec<Row> {
                 &["10.0.0.1"],
             )
         })
-        .into()
+        .into_iter()
+        .chain([of_team])
+        .collect()
 }
 
 pub(super) fn awaited() -> Vec<Row> {
@@ -118,7 +129,7 @@ pub(super) fn disabled() -> Vec<Row> {
         ),
         row("a live IPv4 address", cluster(&eips, &[dual().holds(&["10.0.0.2"])]))
             .fix("set it to false", enable, &["10.0.0.2", "fd00::1"])
-            .fix(NAME_BOTH, |c| c.name("b,a"), &["10.0.0.2", "fd00:1::1"]),
+            .fix(NAME_BOTH, name_one_for_ipv6, &["10.0.0.2", "fd00:6::1"]),
     ]
 }
 
@@ -252,9 +263,9 @@ fn without_ipv6(policy: FamilyPolicy) -> Row {
         .fix(ADD_RANGE, add_both_families, &["10.0.0.1", "fd00::1"])
         .fix(
             "name an Eip with this family in annotation ironlb.io/eip (if the Service has an address of the other \
-             family, also list its Eip",
-            |c| c.name("b,a"),
-            &["10.0.0.1", "fd00:1::1"],
+             family, choose an Eip without that family, and also list the Eip of that address",
+            name_one_for_ipv6,
+            &["10.0.0.1", "fd00:6::1"],
         )
 }
 

@@ -3,7 +3,7 @@
 use ironlb_model::{OtherLoadBalancer, Product, Service, Sharing, TrafficPolicy};
 
 use super::cluster::*;
-use super::row::{Row, row};
+use super::row::{ONCE_FREE, Row, row};
 use crate::AddressConflict;
 use crate::testing::*;
 
@@ -48,13 +48,15 @@ pub(super) fn paused() -> Vec<Row> {
     ]
 }
 
-/// `n/s` has a live address, and requests that of the holder. The first fix is always to wait.
+/// `n/s` has a live address, and requests that of the holder. The first fixes are always to wait, and to request
+/// another address, because a member of another team can do nothing else.
 fn waiting(name: &'static str, sharing: Sharing, holder: Service, service: Service) -> Row {
     let eip = pool("a", A).with(|e| e.sharing = sharing);
     let delete_holder = |c: &mut Cluster| c.snapshot.services.retain(|id, _| id.name.as_str() != "x");
     row(name, cluster(&[eip], &[holder, service.holds(&["10.0.0.2"])]).then(|c| c.request(WANTED)))
-        .fix("this Service gets the address once it is free", delete_holder, WANTED)
+        .fix(ONCE_FREE, delete_holder, WANTED)
         .loses("10.0.0.1", "once it is free")
+        .fix("wait, or request another address", |c| c.request(&["10.0.0.4"]), &["10.0.0.4"])
 }
 
 pub(super) fn taken() -> Vec<Row> {
@@ -77,11 +79,7 @@ pub(super) fn taken() -> Vec<Row> {
             |c| change_port(c, "m/x"),
             WANTED,
         ),
-        waiting("another load balancer", Sharing::Cluster, foreign, s()).fix(
-            "wait, or request another address",
-            |c| c.request(&["10.0.0.4"]),
-            &["10.0.0.4"],
-        ),
+        waiting("another load balancer", Sharing::Cluster, foreign, s()),
     ]
 }
 
@@ -119,11 +117,7 @@ pub(super) fn sharing_forbidden() -> Vec<Row> {
             share_across_namespaces,
             WANTED,
         ),
-        waiting("Never", Sharing::Never, holder("n/x"), s().ports(&[443])).fix(
-            "wait, or request another address",
-            |c| c.request(&["10.0.0.4"]),
-            &["10.0.0.4"],
-        ),
+        waiting("Never", Sharing::Never, holder("n/x"), s().ports(&[443])),
     ]
 }
 

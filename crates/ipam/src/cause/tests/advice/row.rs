@@ -12,6 +12,10 @@ const VERBS: &str = "accept add allow ask change copy correct create delete excl
     limit list make move name put raise recreate release remove request restart run set share start stop to \
     uninstall use wait";
 
+/// These two do not count toward the limit of fixes. The first needs no action, and the second follows all causes.
+pub(super) const ONCE_FREE: &str = "this Service gets the address once it is free";
+const OWN_EIP: &str = "to get an address from Eip";
+
 pub(super) struct Row {
     name: &'static str,
     cluster: Cluster,
@@ -78,7 +82,9 @@ impl Row {
     /// The message begins with the cause, has the fixes in their order, and has no other advice.
     fn check_words(&self, message: &str) -> Result<(), String> {
         let (in_table, in_message): (Vec<&Fix>, Vec<&Fix>) = self.fixes.iter().partition(|fix| fix.is_in_table);
-        check(matches!(in_message.len(), 1 | 2), || format!("the message has {} fixes", in_message.len()))?;
+        let is_of_cause = |fix: &&&Fix| ![ONCE_FREE, OWN_EIP].iter().any(|words| fix.words.starts_with(words));
+        let count = in_message.iter().filter(is_of_cause).count();
+        check(matches!(count, 1 | 2), || format!("the cause has {count} fixes"))?;
         for Fix { words, .. } in in_table {
             check(self.cluster.verdict().reason().fix().contains(words), || format!("the table lacks \"{words}\""))?;
         }
@@ -124,8 +130,39 @@ impl Row {
         let is_warned = self.cluster.message().contains("pods on the same nodes");
         check(!needs_own_pod || is_warned, || "the Service may have no pod on the node of its address".to_owned())?;
         let widens = is_first && widens_access(&before.snapshot, &after.snapshot);
-        check(!widens, || "the first fix has widened access".to_owned())
+        check(!widens, || "the first fix has widened access".to_owned())?;
+
+        let (old, new) = (before.service(), after.service());
+        let gives_up_address = fix.loses.iter().any(|(lost, _)| old.has_in_status(*lost));
+        // Then the order of Eips decides on a copy as it did before, and the advice has no part in that.
+        let had = |address: &IpAddr| old.addresses().chain(old.past.record.all()).any(|own| own == *address);
+        let only_keeps_addresses = fix.gets.iter().all(had) && fresh_copy(old) == fresh_copy(new);
+        if gives_up_address || only_keeps_addresses { Ok(()) } else { check_fresh_copy(&after) }
     }
+}
+
+/// The Service as its manifest creates it again.
+fn fresh_copy(service: &Service) -> Service {
+    service.clone().with(|s| (s.ingress, s.past, s.has_openelb_finalizer) = Default::default())
+}
+
+/// A fresh copy gets each family from the present Eip, or no address. That also holds if one of these Eips is full.
+fn check_fresh_copy(cluster: &Cluster) -> Result<(), String> {
+    let sources = |cluster: &Cluster| {
+        let vips = cluster.verdict().vips.into_iter();
+        Vec::from_iter(vips.map(|vip| (IpFamily::of(vip.address), vip.eip.unwrap())))
+    };
+    let present = sources(cluster);
+    for full in present.iter().map(Some).chain([None]) {
+        let again = cluster.clone().then(|c| {
+            c.edit("n/s", |s| fresh_copy(&s));
+            full.into_iter().for_each(|(family, eip)| c.fill(eip, *family));
+        });
+        for source @ (family, eip) in &sources(&again) {
+            check(present.contains(source), || format!("a fresh copy gets {family} from Eip {eip} (full: {full:?})"))?;
+        }
+    }
+    Ok(())
 }
 
 /// True if `n/s` has requested another address or Eip in place of this address, and was refused.
