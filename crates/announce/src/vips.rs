@@ -69,7 +69,7 @@ pub fn awaited<'a>(snapshot: &'a Snapshot, vips: &[Vip<'_>]) -> Vec<Vip<'a>> {
 
     holders.sort_by_key(|(address, _)| *address);
     let mut awaited = group_by_address(&holders, snapshot, &Memory::default());
-    // The controller takes over only an address that an Eip can allocate, and no speaker announces that of a node.
+    // The others never become vips: ironlb takes over neither a node's address nor one that no Eip can allocate.
     awaited.retain(|one| one.node.is_none() && one.eip.as_ref().is_some_and(|eip| eip.pool.contains(one.address)));
     awaited
 }

@@ -20,17 +20,19 @@ pub(crate) fn advise(allocation: &mut Allocation<'_>, services: &mut [ServiceVer
     let snapshot = allocation.snapshot;
     for (service, ServiceVerdict { verdict, .. }) in snapshot.services.values().zip(services) {
         if is_refused_for_request(service, verdict)
-            && !has_other_way(allocation, service)
-            && let Some(eip) = own_eip(&mut allocation.precedence, service)
-            && !is_refused_by(&eip, verdict)
+            && !could_bypass_order(allocation, service)
+            && let Some(eip) = own_eip(&mut allocation.precedence, service, verdict)
         {
-            let requests = requests(service).join(" and ");
-            verdict.add_advice(format!("to get an address from Eip {eip} instead, remove {requests}"));
+            let requests = requests(service);
+            // Either request alone may be granted, and the Service would keep that address.
+            let together = if requests.len() > 1 { " in one edit" } else { "" };
+            let requests = requests.join(" and ");
+            verdict.add_advice(format!("to get an address from Eip {eip} instead, remove {requests}{together}"));
         }
     }
 }
 
-/// True if the Service has no address, and only what it requests keeps it from one.
+/// True if the Service has a request and no address, and no other controller is the cause.
 fn is_refused_for_request(service: &Service, verdict: &Verdict) -> bool {
     let is_about_other_controller = |cause: &RefusalCause| {
         matches!(cause.reason(), Reason::OtherLoadBalancer | Reason::OpenElbRunning | Reason::WritesReverted)
@@ -41,9 +43,9 @@ fn is_refused_for_request(service: &Service, verdict: &Verdict) -> bool {
         && !requests(service).is_empty()
 }
 
-/// True if something comes before the order of Eips when the requests are gone: a former address, a further request, a
-/// sharing key or a reservation.
-fn has_other_way(allocation: &Allocation<'_>, service: &Service) -> bool {
+/// True if the Service could get an address of any Eip even without these requests: by its record, an overridden request,
+/// `externalIPs`, a sharing key or a reservation.
+fn could_bypass_order(allocation: &Allocation<'_>, service: &Service) -> bool {
     let has_further_request = service.details.as_ref().is_some_and(|details| details.disagreement.is_some());
     service.past.record.all().next().is_some()
         || has_further_request
@@ -54,11 +56,11 @@ fn has_other_way(allocation: &Allocation<'_>, service: &Service) -> bool {
 
 /// The first Eip that selects the Service, and could give it an address. Its free room does not count, or the advice
 /// would come and go with other Services.
-fn own_eip<'a>(precedence: &mut Precedence<'a>, service: &'a Service) -> Option<EipName> {
+fn own_eip<'a>(precedence: &mut Precedence<'a>, service: &'a Service, verdict: &Verdict) -> Option<EipName> {
     let bound = precedence.bound_to(service);
     let is_usable = |eip, family| precedence.check_usable(eip, service, family).is_ok();
-    let eip = bound.into_iter().find(|eip| wanted_families(service).iter().any(|family| is_usable(*eip, *family)))?;
-    Some(precedence.name(eip))
+    let usable = bound.into_iter().filter(|eip| wanted_families(service).iter().any(|family| is_usable(*eip, *family)));
+    usable.map(|eip| precedence.name(eip)).find(|eip| !is_refused_by(eip, verdict))
 }
 
 /// True if this Eip has already refused to give the Service any address, so that the advice would change nothing.

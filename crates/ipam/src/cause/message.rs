@@ -188,11 +188,18 @@ impl RefusalCause {
                     .fix(format!("{own_fix}, or raise the Eip's spec.quota.addressesPerNamespace above {used}"))
             }
             Self::WrongFamily { eip, family } => {
-                // In a cluster that lists IPv6 first, a plain Service has only that family.
-                let other_fix = if *family == IpFamily::V6 && service.family_policy == FamilyPolicy::SingleStack {
+                let other_fix = if wanted_families(service).len() > 1 {
+                    // A second Eip with both families could give both addresses, and it may be public.
+                    let other = family.choose(IpFamily::V6, IpFamily::V4);
+                    format!(
+                        "name two Eips in annotation {annotation}: the Service's Eip for {other} and, after a comma, \
+                         one that has only {family} addresses"
+                    )
+                } else if *family == IpFamily::V6 && service.family_policy == FamilyPolicy::SingleStack {
+                    // In a cluster that lists IPv6 first, a plain Service has only that family.
                     "accept IPv4 with spec.ipFamilyPolicy: PreferDualStack".to_owned()
                 } else {
-                    format!("name an Eip with this family {in_annotation}")
+                    format!("name an Eip with this family in annotation {annotation}")
                 };
                 Text::new(format!("Eip {eip} has no {family} address"))
                     .fix(format!("add a range to its spec.address, or {other_fix}"))
@@ -208,15 +215,11 @@ impl RefusalCause {
                     };
                     format!("in Eip {eip}, which {why}")
                 });
-                let other_fix = match eip {
-                    Some((eip, OtherStep::NotDefault)) => format!(", or make Eip {eip} a default Eip too"),
-                    _ => String::new(),
-                };
                 Text::new(format!(
                     "{first} is {place}, so no {family} address is taken automatically from a default Eip or one \
                      without selectors, which may be public"
                 ))
-                .fix(format!("to get one anyway, request both addresses in annotation {ADDRESSES}{other_fix}"))
+                .fix(format!("to get one anyway, request both addresses in annotation {ADDRESSES}"))
             }
             Self::RequestUnreadable { problem } => Text::new(format!("invalid address request: {problem}")).fix(
                 "request one address, or one of each family separated by a comma; for each further address, \
@@ -398,8 +401,8 @@ impl RefusalCause {
                     "{address} is in {place}, but this Service names Eip {named}; the Service keeps the address"
                 ))
                 .fix(format!(
-                    "to stay, request the present addresses and remove annotation {annotation}; to move, request \
-                     an address of Eip {named}"
+                    "to stay, request the current addresses in annotation {ADDRESSES} and remove annotation \
+                     {annotation}; to move, request an address of Eip {named}"
                 ))
             }
             Self::HeldAgainstReservation { address, eip, index } => Text::new(format!(
@@ -527,9 +530,9 @@ pub fn openelb_after_take_over(what: &[String]) -> String {
 
 /// How a Service that names a new Eip for one family keeps its address of the other. The new Eip alone would move that
 /// address. If it has both families, it can also give both to a Service that is created again, and it may be public.
-const KEEP_BY_EIP: &str = "choose an Eip without that family, and also list the Eip of that address, after a comma";
+const KEEP_BY_EIP: &str = "list its Eip too, after a comma, and choose a new Eip with only the missing family";
 /// The same if the Service has no choice, because only one Eip has its requested address.
-const KEEP_BY_REQUEST: &str = "also request that address, and list its Eip after a comma";
+const KEEP_BY_REQUEST: &str = "request that address too, and list its Eip after a comma";
 
 /// The end of the advice "name an Eip".
 fn where_to_name_an_eip(service: &Service, keep_other_family: &str) -> impl fmt::Display {

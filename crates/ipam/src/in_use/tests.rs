@@ -117,7 +117,7 @@ fn refusal_that_rests_on_a_report_names_the_node() {
 
         let refusal = &plan.verdict(&ServiceId::new("n", "s")).unwrap().unmet[0];
         assert_eq!(variant(&refusal), reason, "{addresses}: {refusal:?}");
-        assert!(message_of(&refusal).contains("node n3"), "{addresses}: {refusal:?}");
+        assert!(message_of(refusal).contains("node n3"), "{addresses}: {refusal:?}");
     }
 }
 

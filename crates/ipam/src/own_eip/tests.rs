@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use ironlb_model::{Eip, OptIn, RequestSource, Service, Snapshot};
+use ironlb_model::{OptIn, RequestSource, Service, Snapshot};
 use ironlb_testkit::pools::{any_cluster, first_step};
 use proptest::prelude::*;
 use proptest::test_runner::Config;
@@ -22,13 +22,14 @@ fn member(id: &str) -> Service {
 fn removal_is_advised_only_if_it_leads_to_an_eip_that_selects_the_service() {
     const NAME: Option<&str> = Some("team instead, remove annotation ironlb.io/eip");
     const ADDRESS: Option<&str> = Some("team instead, remove spec.loadBalancerIP");
-    const BOTH: Option<&str> = Some("team instead, remove spec.loadBalancerIP and annotation ironlb.io/eip");
+    const BOTH: Option<&str> =
+        Some("team instead, remove spec.loadBalancerIP and annotation ironlb.io/eip in one edit");
     let team = || eip("team", "10.0.0.1").for_namespace("n");
     let (s, typo) = (|| member("n/s"), || member("n/s").eip("typo"));
     let holder = || vec![member("n/x").holds(&["10.0.0.1"])];
     let two_requests = Some((RequestSource::Annotation(1), RequestSource::Annotation(6)));
 
-    let table: [(&str, Eip, Vec<Service>, Service, Option<&str>); 16] = [
+    let table = [
         ("a misspelled Eip", team(), vec![], typo(), NAME),
         ("the Eip of another team", team(), vec![], s().eip("theirs"), NAME),
         ("the address of another team", team(), vec![], s().requested(&["10.9.0.1"]), ADDRESS),
@@ -61,6 +62,15 @@ fn removal_is_advised_only_if_it_leads_to_an_eip_that_selects_the_service() {
         assert!(!verdict.unmet.is_empty(), "{what}");
         assert_eq!(advice(verdict), want, "{what}");
     }
+}
+
+#[test]
+fn advice_names_the_next_eip_of_the_team_if_the_named_one_is_full() {
+    let eips = [eip("a", "10.0.0.1").for_namespace("n"), eip("b", "10.0.1.1").for_namespace("n")];
+
+    let plan = planned(&snapshot(&eips, &[member("n/s").eip("a"), member("n/x").holds(&["10.0.0.1"])]));
+
+    assert_eq!(advice(&plan.services[0].verdict), Some("b instead, remove annotation ironlb.io/eip"));
 }
 
 /// Follows each advice of the plan alone. Returns how many there are.

@@ -41,7 +41,7 @@ pub(super) fn spare() -> Eip {
 /// The advice for a second family: an Eip that has only IPv6, beside the Eip of the live address.
 pub(super) fn name_one_for_ipv6(cluster: &mut Cluster) {
     cluster.create_eip(pool("six", "fd00:6::1").with(|e| e.auto_assign = false));
-    cluster.name("six,a");
+    cluster.name("a,six");
 }
 
 #[derive(Clone)]

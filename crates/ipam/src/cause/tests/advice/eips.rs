@@ -9,7 +9,7 @@ use crate::testing::*;
 const NAME: &str = "name an Eip in annotation ironlb.io/eip";
 const NAME_ANOTHER: &str = "name another Eip in annotation ironlb.io/eip";
 const NAME_BOTH: &str = "name another Eip in annotation ironlb.io/eip (if the Service has an address of the other \
-    family, choose an Eip without that family, and also list the Eip of that address, after a comma)";
+    family, list its Eip too, after a comma, and choose a new Eip with only the missing family)";
 const UNREQUEST_AND_NAME: &str = "remove any request for an address of this Eip and name another Eip";
 const EXPAND: &str = "expand spec.address";
 
@@ -40,7 +40,7 @@ pub(super) fn none() -> Vec<Row> {
         row("a live IPv4 address", cluster(&[on_request, spare()], &[dual().requested(&["10.0.0.1"])]))
             .fix("create an Eip with IPv6", |c| c.create_eip(pool("new", "fd00::1")), &["10.0.0.1", "fd00::1"])
             .fix(
-                "name an Eip in annotation ironlb.io/eip (if the Service has an address of the other family, choose",
+                "name an Eip in annotation ironlb.io/eip (if the Service has an address of the other family, list its",
                 name_one_for_ipv6,
                 &["10.0.0.1", "fd00:6::1"],
             ),
@@ -252,6 +252,8 @@ pub(super) fn quota() -> Vec<Row> {
     ]
 }
 
+const TWO_EIPS: &str = "name two Eips in annotation ironlb.io/eip: the Service's Eip for IPv4 and, after a comma, one \
+    that has only IPv6 addresses";
 const ADD_RANGE: &str = "add a range to its spec.address";
 
 fn add_both_families(cluster: &mut Cluster) {
@@ -261,12 +263,7 @@ fn add_both_families(cluster: &mut Cluster) {
 fn without_ipv6(policy: FamilyPolicy) -> Row {
     row("a live IPv4 address", cluster(&[pool("a", A).default_eip(), spare()], &[s().dual(policy)]))
         .fix(ADD_RANGE, add_both_families, &["10.0.0.1", "fd00::1"])
-        .fix(
-            "name an Eip with this family in annotation ironlb.io/eip (if the Service has an address of the other \
-             family, choose an Eip without that family, and also list the Eip of that address",
-            name_one_for_ipv6,
-            &["10.0.0.1", "fd00:6::1"],
-        )
+        .fix(TWO_EIPS, name_one_for_ipv6, &["10.0.0.1", "fd00:6::1"])
 }
 
 pub(super) fn wrong_family() -> Vec<Row> {
@@ -309,16 +306,12 @@ pub(super) fn second_family_ruled_out() -> Vec<Row> {
     let request = |c: &mut Cluster| c.request(&["10.0.0.1", "fd00::1"]);
     let beside_default = |eip: Eip, change: fn(&mut Cluster)| {
         let running = cluster(&[eip], &[dual()]);
-        running.then(change).then(|c| c.create_eip(pool("six", "fd00::1").default_eip()))
+        running.then(change).then(|c| c.create_eip(pool("public", "203.0.113.1, fd00::1").default_eip()))
     };
     let private = || pool("a", A).for_namespace("n");
 
     vec![
-        row("a new default Eip", beside_default(pool("a", A), |_| {})).fix(REQUEST, request, &both).fix(
-            "make Eip a a default Eip too",
-            |c| c.edit_eip("a", |e| e.is_default = true),
-            &both,
-        ),
+        row("a new default Eip", beside_default(pool("a", A), |_| {})).fix(REQUEST, request, &both),
         row("on request", beside_default(private(), |c| c.edit_eip("a", |e| e.auto_assign = false)))
             .fix(REQUEST, request, &both),
         row("disabled", beside_default(private(), |c| c.edit_eip("a", |e| e.disabled = true)))

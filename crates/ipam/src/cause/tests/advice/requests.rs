@@ -88,7 +88,7 @@ pub(super) fn outside_eip() -> Vec<Row> {
             .fix(FROM_THIS, request_another, &["10.0.0.4", "fd00::1"])
             .fix(
                 "name an Eip that has the address in annotation ironlb.io/eip (if the Service has an address of the \
-                 other family, also request that address, and list its Eip",
+                 other family, request that address too, and list its Eip",
                 |c| c.edit("n/s", |s| s.eip("b,a").requested(&["10.0.1.3", "fd00::1"])),
                 &["10.0.1.3", "fd00::1"],
             ),
@@ -165,7 +165,7 @@ pub(super) fn reserved() -> Vec<Row> {
 }
 
 pub(super) fn held_in_other_eip() -> Vec<Row> {
-    const STAY: &str = "to stay, request the present addresses and remove annotation ironlb.io/eip";
+    const STAY: &str = "to stay, request the current addresses in annotation ironlb.io/addresses and remove";
     const MOVE: &str = "to move, request an address of Eip b";
     let unname = |c: &mut Cluster| c.set(|s| (s.requested, s.wanted_eip) = (s.addresses().collect(), None));
     let eips = [pool("a", BOTH), spare()];
