@@ -114,6 +114,6 @@ mod tests {
         assert_eq!(after(&|site| add_speaker(site, "n1", &[("10.0.0.1", "eth0")], &[])), "");
         let again = service("n/z").with(|service| service.uid = "another".to_owned());
         assert_eq!(after(&only(again)), "-10.0.0.1 n/z a, +10.0.0.1 n/z a");
-        assert_eq!(after(&|site| site.services.clear()), "-10.0.0.1 n/z a");
+        assert_eq!(after(&|site| site.services = Default::default()), "-10.0.0.1 n/z a");
     }
 }

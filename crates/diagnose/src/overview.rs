@@ -253,7 +253,7 @@ mod tests {
         assert!(before.assigned.is_empty());
         assert!(before.addresses.is_empty());
 
-        site.services.append(&mut snapshot(&[], &[service("n/one").holds(&["10.0.0.1"])]).services);
+        site.services.insert(service("n/one").id, service("n/one").holds(&["10.0.0.1"]).into());
         let after = of(&site);
         assert_eq!(after.waiting, waiting(&[Reason::NoFreeAddress]));
         assert_eq!(after.assigned, waiting(&[Reason::Assigned]));

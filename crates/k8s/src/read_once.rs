@@ -148,7 +148,7 @@ async fn silent_speakers(client: &Client, namespace: &str, ready: Vec<NodeName>)
 pub async fn read_services_in(client: &Client, namespace: &str, snapshot: &mut Snapshot) -> Result<(), WatchError> {
     let store = list_selected::<Services>(client, |client| Api::namespaced(client, namespace), None).await?;
     snapshot.issues.extend(store.issues());
-    snapshot.services = store.objects().into();
+    snapshot.services = store.shared_objects();
     Ok(())
 }
 
@@ -166,7 +166,7 @@ async fn read_requested(
             Ok(Some(object)) => {
                 let reading = Services::read(object);
                 issues.extend(reading.issues);
-                snapshot.services.extend(reading.value.map(|value| (reading.key, Arc::new(value))));
+                snapshot.services.set(&reading.key, reading.value.map(Arc::new));
             }
             Ok(None) | Err(WatchError::Refused { code: 403, .. }) => {}
             // The user's permissions are not the cause.

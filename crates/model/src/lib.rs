@@ -39,6 +39,7 @@ mod rules;
 mod selector;
 mod service;
 mod settings;
+mod shared_map;
 mod snapshot;
 mod speaker;
 mod summary;
@@ -98,13 +99,13 @@ pub use service::reduced::{ReducedEndpoints, ReducedMap};
 pub use service::reducer::Reducer;
 pub use service::request::{Request, RequestDetails, RequestSource};
 pub use service::route_restrictions::{Marks, Restrictions};
-pub use service::service_map::{EndpointsMap, Replaced, ServiceMap};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, PortName, Service, ShortVec, TrafficPolicy,
     Transport,
 };
 pub use settings::{SelectionRule, ServiceSelection, Settings};
-pub use snapshot::{SharedMap, Snapshot};
+pub use shared_map::{Difference, SharedMap};
+pub use snapshot::{EndpointsMap, ServiceMap, Snapshot};
 pub use speaker::{
     BgpReport, BlockedPath, CONFLICT_EXPIRY, Interface, Interfaces, LanReport, MAX_CONFLICTS, ReportedConflict,
     ReportedInterface, SpeakerReport, Taken, WithheldVip,

@@ -8,7 +8,6 @@ pub(crate) mod reduced;
 pub(crate) mod reducer;
 pub(crate) mod request;
 pub(crate) mod route_restrictions;
-pub(crate) mod service_map;
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;

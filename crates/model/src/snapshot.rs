@@ -2,15 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BgpConf, BgpPeer, Eip, EipName, EndpointsMap, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
-    Policy, ReducedMap, Reported, Service, ServiceId, Settings, SpeakerReport,
+    BgpConf, BgpPeer, Eip, EipName, Endpoints, Issue, Namespace, NamespaceName, Node, NodeName, OtherLoadBalancer,
+    Policy, ReducedMap, Reported, Service, ServiceId, Settings, SharedMap, SpeakerReport,
 };
+
+/// A value for each of some Services.
+pub type ServiceMap<V> = SharedMap<ServiceId, V>;
+
+/// The endpoints of each Service that has an EndpointSlice.
+pub type EndpointsMap = ServiceMap<Endpoints>;
 
 /// The cluster as the watches show it at one moment.
 ///
@@ -30,7 +35,7 @@ pub struct Snapshot<R = SpeakerReport, E = EndpointsMap> {
     #[serde(skip)]
     pub settings: Settings,
     /// Every Service. Addresses of other load balancers also count as taken.
-    pub services: SharedMap<ServiceId, Service>,
+    pub services: ServiceMap<Service>,
     /// Every Eip.
     pub eips: BTreeMap<EipName, Arc<Eip>>,
     /// Every namespace (controller only).
@@ -60,36 +65,6 @@ pub struct Snapshot<R = SpeakerReport, E = EndpointsMap> {
     /// Other load balancers in the cluster. Only the controller looks for all of them.
     #[serde(skip)]
     pub other_load_balancers: Vec<OtherLoadBalancer>,
-}
-
-/// A map that is copied only when it changes. So two snapshots share it, and their comparison reads one pointer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SharedMap<K: Ord, V>(Arc<BTreeMap<K, Arc<V>>>);
-
-impl<K: Ord, V> Default for SharedMap<K, V> {
-    fn default() -> Self {
-        BTreeMap::new().into()
-    }
-}
-
-impl<K: Ord, V> From<BTreeMap<K, Arc<V>>> for SharedMap<K, V> {
-    fn from(map: BTreeMap<K, Arc<V>>) -> Self {
-        Self(Arc::new(map))
-    }
-}
-
-impl<K: Ord, V> Deref for SharedMap<K, V> {
-    type Target = BTreeMap<K, Arc<V>>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.0
-    }
-}
-
-impl<K: Ord + Clone, V> DerefMut for SharedMap<K, V> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        Arc::make_mut(&mut self.0)
-    }
 }
 
 impl Snapshot {

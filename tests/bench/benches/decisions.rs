@@ -40,6 +40,7 @@ fn main() -> Result<ExitCode> {
     let mut cases = controller_cases()?;
     cases.extend(speaker_cases());
     cases.push(rules_case());
+    cases.push(new_service_case());
     if std::env::args().any(|argument| argument == COUNT) {
         cases.iter_mut().for_each(counted_decision);
         return Ok(ExitCode::SUCCESS);
@@ -129,6 +130,22 @@ fn rules_case() -> Case {
         Feature::ALL.into_iter().filter_map(|feature| feature.table(IpFamily::V4, rules)).count()
     };
     Case { what: "speaker's rules: the plan and the tables".to_owned(), limit: 140, decide: Box::new(decide) }
+}
+
+/// A further Service with a pod, from the next snapshot to the input of the decision. Each call adds another one, because
+/// equal inputs would cost nothing.
+fn new_service_case() -> Case {
+    let (mut site, node, mut reducer) = (site::site(NODES, SERVICES), site::node_name(1), Reducer::default());
+    let mut next = SERVICES;
+    let mut decide = move || {
+        let service = site::service(&format!("s{next}"), &[site::vip(next)]);
+        site::put_endpoints(&mut site, service.id.name.as_str(), &[0]);
+        site.services.insert(service.id.clone(), service.into());
+        next += 1;
+        Objects::new(&site, &node, &mut reducer).reduced.services.len()
+    };
+    decide();
+    Case { what: "speaker's objects: a new Service".to_owned(), limit: 1, decide: Box::new(decide) }
 }
 
 /// All nodes are heard and forward, and each vip has an owner.

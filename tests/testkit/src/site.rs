@@ -208,7 +208,7 @@ pub fn filled_and_trimmed<E: Clone>(site: &Snapshot<E>) -> [Snapshot<E>; 2] {
     }
     let mut trimmed = filled.clone();
     let services = filled.services.values().filter_map(|service| Service::clone(service).trimmed());
-    *trimmed.services = services.map(|service| (service.id.clone(), Arc::new(service))).collect();
+    trimmed.services = services.map(|service| (service.id.clone(), Arc::new(service))).collect();
     [filled, trimmed]
 }
 

@@ -37,7 +37,7 @@ fn the_memory_forgets_vips_that_are_gone() {
     let _ = step(&site, &view, &mut memory, at(0));
     assert_eq!(memory.last_eip.len(), 3);
     site.eips.clear();
-    site.services.pop_first();
+    site.services.retain(|id, _| id.name.as_str() != "s0");
     let found = step(&site, &view, &mut memory, at(0) + Duration::from_secs(1));
     assert_eq!(memory.last_eip.len(), 2);
     assert_eq!(found.announcements.layer2.len(), 2);

@@ -81,7 +81,7 @@ fn write_in_flight_is_not_repeated() {
 fn deleted_service_is_forgotten() {
     let mut cluster = TestCluster::new();
     let id = cluster.patch(0).expect("an address");
-    cluster.snapshot.services.clear();
+    cluster.snapshot.services = Default::default();
     assert_eq!(cluster.patch(1), None);
     cluster.answer(id, WriteOutcome::Gone, 2);
     assert_eq!(cluster.memory.in_flight().services().count(), 0);
@@ -90,7 +90,7 @@ fn deleted_service_is_forgotten() {
     let mut cluster = TestCluster::new();
     let id = cluster.patch(0).expect("an address");
     cluster.answer(id, written(7), 1);
-    cluster.snapshot.services.clear();
+    cluster.snapshot.services = Default::default();
     cluster.step(2);
     assert_eq!(cluster.memory.in_flight().services().count(), 0);
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use ironlb_api as api;
 use ironlb_model as model;
 use ironlb_model::{
-    EipName, EndpointsMap, Issue, IssueReason, NamespaceName, NodeName, ObjectRef, ServiceId, SharedMap, SpeakerReport,
+    EipName, EndpointsMap, Issue, IssueReason, NamespaceName, NodeName, ObjectRef, ServiceId, ServiceMap, SpeakerReport,
 };
 use ironlb_translate as translate;
 use k8s_openapi::api::core::v1::{Namespace, Node, Service};
@@ -254,13 +254,10 @@ impl EndpointsByService {
     }
 
     /// The endpoints of each Service in `services` that has an address.
-    pub(crate) fn merged_of(&self, services: &SharedMap<ServiceId, model::Service>) -> EndpointsMap {
+    pub(crate) fn merged_of(&self, services: &ServiceMap<model::Service>) -> EndpointsMap {
         let mut merged = locked(&self.merged);
-        if merged.services != *services {
-            *merged = Merged::new(std::mem::take(&mut merged.all), services.clone());
-        }
-        // The next comparison then reads only a pointer.
-        merged.services = services.clone();
+        let before = std::mem::replace(&mut merged.services, services.clone());
+        services.differences(&before).for_each(|changed| merged.select(changed.key));
         merged.with_address.clone()
     }
 }
@@ -269,33 +266,24 @@ impl EndpointsByService {
 struct Merged {
     all: EndpointsMap,
     /// The Services of the last snapshot.
-    services: SharedMap<ServiceId, model::Service>,
+    services: ServiceMap<model::Service>,
     /// The part of `all` whose Service has an address in `services`. Other endpoints must cause no decision.
     with_address: EndpointsMap,
 }
 
 impl Merged {
-    fn new(all: EndpointsMap, services: SharedMap<ServiceId, model::Service>) -> Self {
-        let with_address = Self::select(&all, &services);
-        Self { all, services, with_address }
-    }
-
-    fn select(all: &EndpointsMap, services: &SharedMap<ServiceId, model::Service>) -> EndpointsMap {
-        let with_address = all.beside(services).filter(|(service, _)| service.has_address());
-        with_address.filter_map(|(service, endpoints)| Some((service.id.clone(), Arc::clone(endpoints?)))).collect()
-    }
-
     /// Returns the old endpoints.
     fn set(&mut self, id: &ServiceId, endpoints: Option<Arc<model::Endpoints>>) -> Option<Arc<model::Endpoints>> {
         let old = self.all.get(id).cloned();
-        let has_address = self.services.get(id).is_some_and(|service| service.has_address());
-        for map in [Some(&mut self.all), has_address.then_some(&mut self.with_address)].into_iter().flatten() {
-            match &endpoints {
-                Some(endpoints) => map.insert(id.clone(), Arc::clone(endpoints)),
-                None => map.remove(id),
-            }
-        }
+        self.all.set(id, endpoints);
+        self.select(id);
         old
+    }
+
+    /// Updates `with_address` for this Service.
+    fn select(&mut self, id: &ServiceId) {
+        let has_address = self.services.get(id).is_some_and(|service| service.has_address());
+        self.with_address.set(id, self.all.get(id).filter(|_| has_address).cloned());
     }
 }
 
@@ -366,7 +354,9 @@ impl Kind for EndpointSlices {
         }
         *locked(&view.slices) = all;
 
+        let new = EndpointsMap::from_iter(endpoints);
         let mut merged = locked(&view.merged);
-        *merged = Merged::new(EndpointsMap::from_iter(endpoints), merged.services.clone());
+        merged.all = new.clone();
+        new.differences(&old).for_each(|changed| merged.select(changed.key));
     }
 }

@@ -170,10 +170,10 @@ impl<K: Kind> Store<K> {
     /// All objects. The values are shared, not copied.
     #[must_use]
     pub fn objects(&self) -> BTreeMap<K::Key, Arc<K::Value>> {
-        BTreeMap::clone(&self.shared_objects())
+        self.shared_objects().iter().map(|(key, value)| (key.clone(), Arc::clone(value))).collect()
     }
 
-    /// All objects, without a copy of the map. The next change of an object makes that copy.
+    /// All objects, without a copy of the map.
     pub(crate) fn shared_objects(&self) -> SharedMap<K::Key, K::Value> {
         self.contents().objects.clone()
     }
@@ -231,10 +231,11 @@ impl<K: Kind> Store<K> {
         let Listing { objects, issues, unreadable, own } = listing;
         K::index_all(&self.view, &objects);
 
+        let objects = SharedMap::from(objects);
         let mut contents = self.contents();
         let changed =
-            !contents.has_listed || *contents.objects != objects || contents.issues != issues || contents.own != own;
-        contents.objects = objects.into();
+            !contents.has_listed || contents.objects != objects || contents.issues != issues || contents.own != own;
+        contents.objects = objects;
         contents.issues = issues;
         contents.unreadable = unreadable;
         contents.own = own;
@@ -345,13 +346,7 @@ impl<K: Kind> Contents<K> {
         if value.is_none() && !issues.is_empty() {
             self.unreadable.insert(key.clone(), uid);
         }
-        // Each write copies a map that a snapshot shares, even if it changes nothing.
-        if self.objects.get(&key).map(Arc::as_ptr) != value.as_ref().map(Arc::as_ptr) {
-            match value {
-                Some(value) => self.objects.insert(key.clone(), value),
-                None => self.objects.remove(&key),
-            };
-        }
+        self.objects.set(&key, value);
 
         let issues_before =
             if issues.is_empty() { self.issues.remove(&key) } else { self.issues.insert(key.clone(), issues) };

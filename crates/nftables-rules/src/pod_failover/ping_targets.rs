@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ironlb_model::{Endpoints, EndpointsMap, NodeName, Replaced, ServiceId, Transport};
+use ironlb_model::{Difference, Endpoints, EndpointsMap, NodeName, ServiceId, Transport};
 
 use super::candidates::Candidate;
 use crate::RuleInputs;
@@ -25,16 +25,11 @@ impl PingTargets {
 
     pub(super) fn set_pods(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap) {
         let before = std::mem::replace(&mut self.pods, pods.clone());
-        if let Some(replaced) = pods.replaced_since(&before) {
-            for Replaced { id, old, new } in replaced {
-                self.adjust_counts(inputs, id, old, -1);
-                self.adjust_counts(inputs, id, new, 1);
-            }
-            self.counts.retain(|_, count| *count > 0);
-        } else {
-            self.counts.clear();
-            pods.iter().for_each(|(id, endpoints)| self.adjust_counts(inputs, id, endpoints, 1));
+        for Difference { key, old, new } in pods.differences(&before) {
+            old.into_iter().for_each(|old| self.adjust_counts(inputs, key, old, -1));
+            new.into_iter().for_each(|new| self.adjust_counts(inputs, key, new, 1));
         }
+        self.counts.retain(|_, count| *count > 0);
     }
 
     /// Adds `change` to the count of each node with a usable pod in `endpoints`, once for each vip of the Service that

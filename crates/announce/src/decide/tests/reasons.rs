@@ -15,7 +15,7 @@ fn each_reason_for_no_announcement_is_reported() {
         ("NoPool", |s| s.eips.clear()),
         ("NodeAddress", |s| edit_node(s, 0, |n| n.addresses.push(vip(0)))),
         ("NodeAddress", |s| edit_node(s, 0, |n| n.external_addresses = vec![vip(0)])),
-        ("NoEndpoints", |s| s.endpoints.remove(&ServiceId::new("default", "s0"))),
+        ("NoEndpoints", |s| _ = s.endpoints.remove(&ServiceId::new("default", "s0"))),
         ("NoEndpoints", |s| put_endpoints(s, "s0", &[])),
         ("NodeNotSelected", |s| {
             edit_eip(s, |e| e.node_selector = Some(Selector::labels([("rack".into(), "1".into())].into())))

@@ -68,7 +68,7 @@ fn problems_of_the_installation_are_found() {
             "a pilot beside MetalLB",
             |f| {
                 metallb(f, true);
-                f.snapshot.services.clear();
+                f.snapshot.services = Default::default();
                 f.snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
             },
             "",
@@ -78,7 +78,7 @@ fn problems_of_the_installation_are_found() {
             "MetalLB without Services",
             |f| {
                 metallb(f, true);
-                f.snapshot.services.clear();
+                f.snapshot.services = Default::default();
             },
             "Warning OtherLoadBalancerFound",
         ),

@@ -6,7 +6,7 @@ use super::*;
 fn a_part_that_cannot_be_read_is_neither_well_nor_a_problem() {
     type Clear = fn(&mut ClusterFacts);
     let rows: [(Part, Clear); 12] = [
-        (Part::Services, |f| f.snapshot.services.clear()),
+        (Part::Services, |f| f.snapshot.services = Default::default()),
         (Part::Eips, |f| f.snapshot.eips.clear()),
         (Part::Namespaces, |f| f.snapshot.namespaces.clear()),
         (Part::Nodes, |f| f.snapshot.nodes.clear()),

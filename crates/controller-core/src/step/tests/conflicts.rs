@@ -59,7 +59,7 @@ fn conflict_causes_one_event_and_ends_by_itself() {
 
     // The holder is deleted, and a Service with another address requests this one. It moves only after the host was
     // silent for a minute.
-    snapshot.services.clear();
+    snapshot.services = Default::default();
     snapshot
         .services
         .insert(ServiceId::new("n", "b"), Arc::new(service("n/b").holds(&["10.0.0.2"]).requested(&["10.0.0.1"])));
@@ -79,7 +79,7 @@ fn service_does_not_get_a_claimed_address_again() {
     let mut snapshot = snapshot(&[two(ConflictDetection::Enforce)], &[service("n/a")]);
     let mut memory = memory();
     settle(&mut snapshot, &mut memory, 1);
-    snapshot.services.clear();
+    snapshot.services = Default::default();
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 7)]);
     settle(&mut snapshot, &mut memory, 2);
     snapshot.services.insert(ServiceId::new("n", "a"), Arc::new(service("n/a")));

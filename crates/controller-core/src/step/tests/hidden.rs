@@ -62,7 +62,7 @@ fn announced<'a>(site: &'a Snapshot, id: &str) -> &'a Condition {
 fn vips_of_speaker(site: &Snapshot) -> Vec<(IpAddr, bool)> {
     let mut seen = site.clone();
     let trimmed = site.services.values().filter_map(|service| Service::clone(service).trimmed());
-    *seen.services = trimmed.map(|service| (service.id.clone(), Arc::new(service))).collect();
+    seen.services = trimmed.map(|service| (service.id.clone(), Arc::new(service))).collect();
     let seen = seen.map_reports(|report| report.into());
     let seen = seen.unreduced();
     let vips = ironlb_announce::vips(&seen, &ironlb_announce::Memory::default());

@@ -36,7 +36,7 @@ impl TestCluster {
     }
 
     fn delete_services(&mut self, at: u64) {
-        self.snapshot.services.clear();
+        self.snapshot.services = Default::default();
         self.settle(at);
     }
 

@@ -222,7 +222,7 @@ impl TestCluster {
             let mut seen = self.snapshot.clone();
             (self.view_change)(&mut seen);
             let trimmed = seen.services.values().filter_map(|service| Service::clone(service).trimmed());
-            *seen.services = trimmed.map(|service| (service.id.clone(), Arc::new(service))).collect();
+            seen.services = trimmed.map(|service| (service.id.clone(), Arc::new(service))).collect();
 
             let seen = seen.map_reports(|report| report.into());
             let targets = ironlb_announce::can_reach_targets(&seen, self.last_step.as_ref());

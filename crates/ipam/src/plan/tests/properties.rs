@@ -56,7 +56,7 @@ fn order_of_values_does_not_matter(planner: Planner, snapshot: &Snapshot) -> Res
     let mut again = snapshot.clone();
     // The same values at other addresses in memory, created in the opposite order.
     let copies: Vec<Arc<Service>> = snapshot.services.values().rev().map(|s| Arc::new((**s).clone())).collect();
-    *again.services = copies.into_iter().map(|s| (s.id.clone(), s)).collect();
+    again.services = copies.into_iter().map(|s| (s.id.clone(), s)).collect();
     let (one, two) = (held_after(snapshot, &planner(snapshot)), held_after(&again, &planner(&again)));
     check(one == two, || format!("{one:?} and then {two:?}"))
 }

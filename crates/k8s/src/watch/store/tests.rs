@@ -90,13 +90,13 @@ async fn only_the_cluster_ips_of_a_cluster_ip_service_matter() {
 }
 
 #[test]
-fn event_without_a_change_copies_no_map() {
+fn event_without_a_change_replaces_no_value() {
     let store: Store<Nodes> = Store::new(Signal::default());
     store.reset(vec![node("a", true)], ResourceVersion(1));
     let held = store.shared_objects();
     store.apply(node("a", true), ResourceVersion(2));
     store.delete("b".into(), ResourceVersion(3));
-    assert!(std::ptr::eq(&*held, &*store.shared_objects()));
+    assert_eq!(store.shared_objects().differences(&held).count(), 0);
 }
 
 #[test]
