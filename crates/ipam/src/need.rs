@@ -33,7 +33,7 @@ pub(crate) type Grant = (IpAddr, EipIndex);
 pub(crate) enum Answer {
     Granted(Grant),
     Refused(RefusalCause),
-    /// This pass neither has an address for the need nor refuses it.
+    /// This pass does not decide. The need stays open for a later pass.
     NotThisPass,
     /// The Eips of the Service may be about to change, so a later plan decides. Only [`Pass::Any`] answers this.
     Wait,

@@ -9,10 +9,10 @@ use ironlb_model::{EipName, Reason, Service};
 use crate::allocation::Allocation;
 use crate::cause::RefusalCause;
 use crate::precedence::Precedence;
-use crate::requested::{names, wanted_families};
+use crate::requested::{has_own_key, names, wanted_families};
 use crate::verdict::{ServiceVerdict, Verdict};
 
-/// Adds the advice to each verdict for which it is safe.
+/// Advises each refused Service to remove its requests, if it then gets an address of an Eip that selects it.
 pub(crate) fn advise(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict]) {
     if !allocation.precedence.has_bound_eips() {
         return;
@@ -50,7 +50,7 @@ fn could_bypass_order(allocation: &Allocation<'_>, service: &Service) -> bool {
     service.past.record.all().next().is_some()
         || has_further_request
         || !service.external_ips.is_empty()
-        || (service.sharing_key().is_some() && !service.has_foreign_key())
+        || has_own_key(service)
         || allocation.reserved.for_service(service).next().is_some()
 }
 

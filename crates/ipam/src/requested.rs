@@ -53,3 +53,8 @@ fn may_repeat_overridden_name(service: &Service) -> bool {
         service.has_openelb_request || service.details.as_ref().is_some_and(|all| all.disagreement.is_some());
     has_other && service.eip_source.is_some_and(RequestSource::is_own) && service.past.trusted.had_ignored_request
 }
+
+/// True if the Service has ironlb's own sharing key, which is a request for the address of the other Services.
+pub(crate) fn has_own_key(service: &Service) -> bool {
+    service.sharing_key().is_some() && !service.has_foreign_key()
+}

@@ -10,7 +10,7 @@ use ironlb_model::{IpFamily, Service};
 use super::Allocation;
 use crate::need::{Need, Outcome, Pass};
 use crate::precedence::check_open;
-use crate::requested::wanted_families;
+use crate::requested::{has_own_key, wanted_families};
 use crate::verdict::Vip;
 
 impl<'a> Allocation<'a> {
@@ -55,7 +55,7 @@ impl<'a> Allocation<'a> {
     fn is_request(&self, service: &Service, address: IpAddr) -> bool {
         service.requested.contains(&address)
             || service.external_ips.contains(&address)
-            || (service.sharing_key().is_some() && !service.has_foreign_key())
+            || has_own_key(service)
             || self.is_reserved_for(service, address)
     }
 }

@@ -304,7 +304,7 @@ impl RefusalCause {
                     .fix(format!("{ONCE_FREE}; {WAIT_OR_REQUEST}"))
                     .or_share(format!(
                         "to share it on other ports across namespaces, set the Eip's spec.sharing to Cluster (see \
-                     docs/eip.md for the risks) and {SAME_KEY}"
+                         docs/eip.md for the risks) and {SAME_KEY}"
                     ))
             }
             Self::SharingForbidden { address, by, .. } => {
@@ -528,10 +528,12 @@ pub fn openelb_after_take_over(what: &[String]) -> String {
     )
 }
 
-/// How a Service that names a new Eip for one family keeps its address of the other. The new Eip alone would move that
-/// address. If it has both families, it can also give both to a Service that is created again, and it may be public.
+/// The advice for a dual-stack Service that has one address, and names a new Eip for the other family.
+///
+/// If the annotation lists only the new Eip, the existing address moves. If the new Eip has both families, a recreated
+/// Service can get both addresses from it, and they may be public.
 const KEEP_BY_EIP: &str = "list its Eip too, after a comma, and choose a new Eip with only the missing family";
-/// The same if the Service has no choice, because only one Eip has its requested address.
+/// Replaces [`KEEP_BY_EIP`] if the Service requests an address, because that address decides which Eip it must name.
 const KEEP_BY_REQUEST: &str = "request that address too, and list its Eip after a comma";
 
 /// The end of the advice "name an Eip".

@@ -141,7 +141,7 @@ impl Row {
     }
 }
 
-/// The Service as its manifest creates it again.
+/// The Service after a user has deleted it, and applied its manifest again.
 fn fresh_copy(service: &Service) -> Service {
     service.clone().with(|s| (s.ingress, s.past, s.has_openelb_finalizer) = Default::default())
 }
