@@ -17,6 +17,7 @@ mod refusal;
 mod restarts;
 mod routers;
 mod routes;
+mod selection;
 mod sent;
 mod sessions;
 
@@ -25,15 +26,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Policy, Timestamp};
+use ironlb_model::{Policy, SharedMap, Timestamp};
 
-use crate::vips::Vip;
-use crate::{LocalView, Memory, Snapshot, WithholdCause};
+use crate::decide::Inputs;
+use crate::{Snapshot, WithholdCause};
 pub(crate) use advertised::VipRoute;
-use advertised::{Selection, select_routes};
 pub use identity::BgpIdentity;
 use refusal::RefusedPeer;
 pub use restarts::Restarts;
+pub(crate) use selection::RouteMemo;
+use selection::{Selection, select_routes};
 pub use sessions::SessionSpec;
 
 /// Before this node withdraws a vip that other nodes advertise too, it advertises the vip for this time with
@@ -56,7 +58,7 @@ pub struct BgpPlan {
     pub sessions: BTreeMap<String, SessionSpec>,
     /// The BgpPeers that select this node and have no session, by name.
     pub refused: BTreeMap<String, RefusedPeer>,
-    pub vips: BTreeMap<IpAddr, VipRoute>,
+    pub vips: SharedMap<IpAddr, VipRoute>,
     pub policy: Option<Arc<Policy>>,
     /// True if this node uses BGP and is booting (`boot.rs`).
     pub is_booting: bool,
@@ -83,13 +85,13 @@ pub(crate) struct BgpDecision {
     pub(crate) wake_at: Option<Timestamp>,
 }
 
-pub(crate) fn plan<'v>(
-    vips: impl Iterator<Item = &'v Vip<'v>> + Clone,
-    snapshot: &Snapshot,
-    view: &LocalView,
-    memory: &Memory,
-    now: Timestamp,
+/// `vips` are those that BGP may advertise now, in order.
+pub(crate) fn plan(
+    vips: impl Iterator<Item = IpAddr> + Clone,
+    inputs: &Inputs<'_>,
+    memo: &mut RouteMemo,
 ) -> BgpDecision {
+    let Inputs { snapshot, view, memory, .. } = *inputs;
     let own = identity::own_identity(snapshot, view);
     let (sessions, refused) = match &own {
         Ok(own) => {
@@ -103,7 +105,7 @@ pub(crate) fn plan<'v>(
     let policy = policy_of(snapshot);
 
     let Selection { routes, mut withheld, reported, unserved } = match (&own, &policy) {
-        (Ok(_), Ok(_)) => select_routes(vips, snapshot, view, memory, &sessions, now),
+        (Ok(_), Ok(_)) => select_routes(vips, inputs, &sessions, memo),
         (Err(cause), _) | (_, Err(cause)) => withhold_all(vips, cause, snapshot),
     };
     for cause in withheld.values_mut() {
@@ -117,9 +119,9 @@ pub(crate) fn plan<'v>(
     BgpDecision { plan, withheld, reported, unserved, wake_at }
 }
 
-fn withhold_all<'v>(vips: impl Iterator<Item = &'v Vip<'v>>, cause: &WithholdCause, snapshot: &Snapshot) -> Selection {
+fn withhold_all(vips: impl Iterator<Item = IpAddr>, cause: &WithholdCause, snapshot: &Snapshot) -> Selection {
     let mut selection = Selection::default();
-    selection.withheld.extend(vips.map(|vip| (vip.address, cause.clone())));
+    selection.withheld.extend(vips.map(|vip| (vip, cause.clone())));
 
     // With `asPerRack`, other nodes may have an AS number. So this node must report the cause itself.
     if *cause == WithholdCause::BgpNotConfigured && identity::default_conf(snapshot).is_some() {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::rc::Rc;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use ironlb_model::{
     NodeName, NodeRank, NodeSet, Preference, Role, SpeakerSummary, Timestamp,
 };
 
+use crate::common::Common;
 use crate::data_path::{DataPaths, Scope};
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::NodeHealth;
@@ -139,6 +140,8 @@ impl Links {
 /// not exclude them.
 #[derive(Debug)]
 pub(crate) struct Candidates<'a> {
+    /// All that the other fields follow from.
+    pub(crate) common: &'a Common,
     pub(crate) nodes: Vec<Candidate<'a>>,
     pub(crate) index: NodeIndex<'a>,
     /// This node's index in `nodes`, if it is a candidate.
@@ -149,13 +152,11 @@ pub(crate) struct Candidates<'a> {
     pub(crate) by_preference: Vec<NodeSet>,
     /// `by_preference` with each set divided: first the nodes in `first_owners`, then the others. Nodes in
     /// [`LocalView::unhealthy`] come after all others.
-    pub(crate) tiers: Rc<[NodeSet]>,
+    pub(crate) tiers: Arc<[NodeSet]>,
     /// The nodes that are not drained.
     pub(crate) not_drained: NodeSet,
     /// The nodes that the exclude label does not make a last resort.
     pub(crate) not_excluded: NodeSet,
-    /// See [`Memory::excluded_vips`].
-    pub(crate) excluded_vips: BTreeSet<IpAddr>,
     /// The nodes whose network works.
     pub(crate) connected: NodeSet,
     /// The nodes that no fault makes the last choice as an owner in Layer 2.
@@ -180,29 +181,18 @@ pub(crate) struct Candidates<'a> {
 }
 
 impl<'a> Candidates<'a> {
-    pub(crate) fn new(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
-        Self::of(&view.candidates, snapshot, view, memory, now)
+    pub(crate) fn new(common: &'a Common) -> Self {
+        Self::of(&common.view.candidates, common)
     }
 
     /// The candidates for BGP. A node whose speaker restarts may be missing in the hellos for a moment, and still has its routes.
-    pub(crate) fn with_restarting(
-        snapshot: &'a Snapshot,
-        view: &'a LocalView,
-        memory: &Memory,
-        now: Timestamp,
-    ) -> Self {
-        let names = view.candidates.iter().chain(memory.restarts.nodes.keys()).cloned().collect();
-        Self::of(&names, snapshot, view, memory, now)
+    pub(crate) fn with_restarting(common: &'a Common) -> Self {
+        Self::of(&common.view.candidates.iter().chain(common.restarting.keys()).cloned().collect(), common)
     }
 
-    fn of(
-        names: &BTreeSet<NodeName>,
-        snapshot: &'a Snapshot,
-        view: &'a LocalView,
-        memory: &Memory,
-        now: Timestamp,
-    ) -> Self {
-        let nodes = list_candidates(names, snapshot, view, memory, now);
+    fn of(names: &BTreeSet<NodeName>, common: &'a Common) -> Self {
+        let Common { snapshot, view, .. } = common;
+        let nodes = list_candidates(names, common);
         let names: Vec<_> = nodes.iter().map(|one| one.name).collect();
         let index = NodeIndex::new(names.iter().copied());
         let has_kube_proxy = nodes.iter().any(|one| one.faults.has_healthy_kube_proxy());
@@ -210,6 +200,7 @@ impl<'a> Candidates<'a> {
         let first_owners = chosen_first(Role::Layer2Owner);
 
         Self {
+            common,
             own: index.get(&view.node),
             why_not_candidate: why_not_candidate(snapshot, view),
             by_preference: Preference::ALL
@@ -218,17 +209,16 @@ impl<'a> Candidates<'a> {
             tiers: tiers(&nodes, &first_owners),
             not_drained: NodeSet::of(&nodes, |one| one.rank.drain.is_none()),
             not_excluded: NodeSet::of(&nodes, |one| !view.exclude_label.makes_last_resort(one.node)),
-            excluded_vips: memory.excluded_vips.clone(),
             connected: NodeSet::of(&nodes, |one| one.rank.preference != Preference::Disconnected),
             first_owners,
             first_advertisers: chosen_first(Role::BgpRoutes),
-            data_paths: memory.data_path_changes.classify(&names, snapshot, view),
+            data_paths: common.data_path_changes.classify(&names, snapshot, view),
             stopped: NodeSet::of(&nodes, |one| one.is_down && one.faults.contains(NodeFault::KubeProxyDown)),
             healthy: NodeSet::of(&nodes, Candidate::is_healthy),
             cordons: cordons(&nodes, view),
             blocked: blocked_nodes(snapshot, view, &index),
             links: view.bad_links.iter().map(|(interface, bad)| (interface, links(&nodes, bad, view))).collect(),
-            health: NodeHealth::new(names, view, memory, now),
+            health: NodeHealth::new(names, common),
             index,
             nodes,
         }
@@ -236,9 +226,9 @@ impl<'a> Candidates<'a> {
 
     /// The groups of equally good owners for this Eip, best first. Health matters most, then a usable gateway, then the
     /// preference.
-    pub(crate) fn tiers_for(&self, eip: &Eip) -> Rc<[NodeSet]> {
+    pub(crate) fn tiers_for(&self, eip: &Eip) -> Arc<[NodeSet]> {
         if eip.preferred_nodes.is_empty() && eip.gateways.is_empty() {
-            return Rc::clone(&self.tiers);
+            return Arc::clone(&self.tiers);
         }
 
         let mut tiers = BTreeMap::new();
@@ -294,13 +284,8 @@ impl<'a> Candidates<'a> {
 }
 
 /// The candidates in the order of their names.
-fn list_candidates<'a>(
-    names: &BTreeSet<NodeName>,
-    snapshot: &'a Snapshot,
-    view: &'a LocalView,
-    memory: &Memory,
-    now: Timestamp,
-) -> Vec<Candidate<'a>> {
+fn list_candidates<'a>(names: &BTreeSet<NodeName>, common: &'a Common) -> Vec<Candidate<'a>> {
+    let Common { snapshot, view, .. } = common;
     let is_majority_down = is_majority_down(snapshot);
     let mut candidates = Vec::with_capacity(names.len());
     for (name, node) in names.iter().filter_map(|name| snapshot.nodes.get_key_value(name)) {
@@ -308,9 +293,9 @@ fn list_candidates<'a>(
             continue;
         }
 
-        let is_down = is_down(node, memory, now) && !is_majority_down;
+        let is_down = common.down.contains(name) && !is_majority_down;
         let is_excluded = view.exclude_label.makes_last_resort(node);
-        let rank = NodeRank::of(node, is_excluded, is_down, is_disconnected(node, memory, now));
+        let rank = NodeRank::of(node, is_excluded, is_down, common.disconnected.contains(name));
 
         let health = view.unhealthy.get(name);
         // The view of this node is newer than its report.
@@ -328,7 +313,7 @@ fn list_candidates<'a>(
             faults: if is_own { view.faults.clone() } else { report.map_or_default(|one| one.faults.clone()) },
             forwards: if is_own { Some(&view.forwards) } else { report.map(|report| &report.forwards) },
             report,
-            restarting: memory.restarts.nodes.get(name).cloned(),
+            restarting: common.restarting.get(name).cloned(),
         });
     }
     candidates
@@ -342,7 +327,7 @@ fn why_not_candidate(snapshot: &Snapshot, view: &LocalView) -> WithholdCause {
     }
 }
 
-fn tiers(nodes: &[Candidate<'_>], first_owners: &NodeSet) -> Rc<[NodeSet]> {
+fn tiers(nodes: &[Candidate<'_>], first_owners: &NodeSet) -> Arc<[NodeSet]> {
     let mut tiers = BTreeMap::new();
     for (n, candidate) in nodes.iter().enumerate() {
         // The smallest key is best, and its first part takes precedence.
@@ -392,13 +377,13 @@ fn blocked_nodes<'a>(
 }
 
 /// True if the node has been without network for [`DISCONNECTED_FOR`], or its network never worked.
-fn is_disconnected(node: &Node, memory: &Memory, now: Timestamp) -> bool {
+pub(crate) fn is_disconnected(node: &Node, memory: &Memory, now: Timestamp) -> bool {
     let since = memory.disconnected_since.get(&node.name).copied().flatten();
     node.network_unavailable && since.is_none_or(|at| now.since(at) >= DISCONNECTED_FOR)
 }
 
 /// True if the node has been NotReady for [`NOT_READY_FOR`].
-fn is_down(node: &Node, memory: &Memory, now: Timestamp) -> bool {
+pub(crate) fn is_down(node: &Node, memory: &Memory, now: Timestamp) -> bool {
     memory.not_ready_since.get(&node.name).is_some_and(|since| now.since(*since) >= NOT_READY_FOR)
 }
 

@@ -34,7 +34,7 @@ fn broken_paths(snapshot: &Snapshot, view: &LocalView) -> BTreeSet<(NodeName, Sc
 
 /// The nodes whose data path has broken, or has begun to work again, in the last 20 s. A node that joins counts too,
 /// because its first report comes before its first check.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DataPathChanges {
     /// `None` before the first decision. That one sees no change, so a new speaker decides as the last one did.
     broken: Option<BTreeSet<(NodeName, Scope)>>,

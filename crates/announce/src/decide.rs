@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use ironlb_model::{Candidacy, InterfaceName, SpeakerReport, Timestamp, WithheldVip};
 
-use crate::bgp::{self, BgpDecision, BgpPlan};
+use crate::bgp::{self, BgpDecision, BgpPlan, RouteMemo};
 use crate::candidates::{Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
+use crate::common::Common;
 use crate::layer2::{self, Layer2Decision, Layer2Spec};
 use crate::report::report;
 use crate::reporter::reports_for;
 use crate::return_path::{Arrivals, arrivals, ipv4_session_interfaces};
-use crate::vips::Vip;
+use crate::standing::StandingMemo;
+use crate::vips::{Vip, VipMap};
 use crate::{Gateways, LocalView, Memory, Snapshot, WithholdCause, health};
 
 /// What this node announces, and why it does not announce the rest. It is the main part of a [`Step`](crate::Step).
@@ -52,30 +54,46 @@ pub struct Announcements {
     pub wake_at: Option<Timestamp>,
 }
 
-#[cfg(test)]
-pub(crate) fn decide(snapshot: &Snapshot, view: &LocalView, memory: &Memory, now: Timestamp) -> Announcements {
-    decide_on(&crate::vips::vips(snapshot, memory), snapshot, view, memory, now)
+/// The judgments of the last decision. Unlike [`Memory`], an empty one changes no result.
+#[derive(Debug, Clone, Default)]
+pub struct DecisionMemo {
+    layer2: StandingMemo,
+    bgp: RouteMemo,
 }
 
-/// Decides for one speaker. Unlike [`step()`](crate::step()), it does not update `memory`.
-pub(crate) fn decide_on(
-    vips: &[Vip<'_>],
-    snapshot: &Snapshot,
-    view: &LocalView,
-    memory: &Memory,
-    now: Timestamp,
-) -> Announcements {
-    let candidates = Candidates::new(snapshot, view, memory, now);
-    let mut layer2 = layer2::decide(vips, snapshot, view, memory, &candidates);
-    let routed = vips.iter().filter(|vip| vip.in_bgp() && !waits_for_probe(vip, &layer2, view, memory));
-    let bgp = bgp::plan(routed, snapshot, view, memory, now);
+/// All that one decision reads.
+#[derive(Clone, Copy)]
+pub(crate) struct Inputs<'a> {
+    pub(crate) vips: &'a VipMap,
+    pub(crate) snapshot: &'a Snapshot,
+    pub(crate) view: &'a LocalView,
+    pub(crate) memory: &'a Memory,
+    pub(crate) now: Timestamp,
+    /// The part of the other fields that the judgments get.
+    pub(crate) common: &'a Arc<Common>,
+}
+
+#[cfg(test)]
+pub(crate) fn decide(snapshot: &Snapshot, view: &LocalView, memory: &Memory, now: Timestamp) -> Announcements {
+    let vips = &crate::Vips::of(snapshot).with_deleted_eips(memory.vips.as_ref(), snapshot);
+    let common = &Common::new(snapshot, view, memory, now);
+    decide_on(&Inputs { vips, snapshot, view, memory, now, common }, &mut DecisionMemo::default())
+}
+
+/// Decides for one speaker. Unlike [`step()`](crate::step()), it does not update the memory.
+pub(crate) fn decide_on(inputs: &Inputs<'_>, memo: &mut DecisionMemo) -> Announcements {
+    let Inputs { vips, snapshot, view, memory, now, common } = *inputs;
+    let candidates = Candidates::new(common);
+    let mut layer2 = layer2::decide(inputs, &candidates, &mut memo.layer2);
+    let routed = vips.values().filter(|vip| vip.in_bgp() && !waits_for_probe(vip, &layer2, view, memory));
+    let bgp = bgp::plan(routed.map(|vip| vip.address), inputs, &mut memo.bgp);
 
     let own_node = snapshot.nodes.get(&view.node).map(Arc::as_ref);
     let (advertised, unsent) = bgp.plan.split_sent_and_unsent(view, own_node);
     let mut to_report = std::mem::take(&mut layer2.to_report);
     to_report.extend(layer2.clashes.iter().cloned());
     to_report.extend(unsent);
-    to_report.extend(bgp_causes_to_report(&bgp, &layer2, &candidates, view));
+    to_report.extend(bgp_causes_to_report(&bgp, &layer2, &candidates));
     for vip in memory.long_waits_for_kube_proxy(now) {
         if layer2.owned.contains_key(&vip) || bgp.withheld.get(&vip) == Some(&WithholdCause::KubeProxyNotReady) {
             to_report.push((vip, WithholdCause::KubeProxyNotReady));
@@ -86,7 +104,7 @@ pub(crate) fn decide_on(
     let mut withheld = std::mem::take(&mut layer2.withheld);
     withheld.extend(bgp.withheld.into_iter().filter(|(vip, _)| !layer2.covers(*vip)));
 
-    if vips.iter().any(|vip| vip.address.is_ipv4() && vip.in_bgp()) {
+    if vips.values().any(|vip| vip.address.is_ipv4() && vip.in_bgp()) {
         layer2.ipv4_interfaces.extend(ipv4_session_interfaces(view));
     }
 
@@ -100,7 +118,7 @@ pub(crate) fn decide_on(
         withheld: BTreeMap::from_iter(withheld),
         layer2: layer2.owned,
         new: layer2.new,
-        unrequested: vips.iter().filter(|vip| vip.is_new_without_request()).map(|vip| vip.address).collect(),
+        unrequested: vips.values().filter(|vip| vip.is_new_without_request()).map(|vip| vip.address).collect(),
         last_resort: layer2.last_resort,
         in_conflict: layer2.in_conflict,
         interfaces: layer2.interfaces,
@@ -115,7 +133,6 @@ fn bgp_causes_to_report(
     bgp: &BgpDecision,
     layer2: &Layer2Decision,
     candidates: &Candidates<'_>,
-    view: &LocalView,
 ) -> Vec<(IpAddr, WithholdCause)> {
     let mut causes = bgp.unserved.clone();
     for (vip, cause) in &bgp.withheld {
@@ -125,7 +142,7 @@ fn bgp_causes_to_report(
         }
 
         // Only one node reports a cause that all nodes have.
-        let reports_for_all = cause.is_of_all_nodes() && reports_for(&candidates.index.all, *vip, candidates, view);
+        let reports_for_all = cause.is_of_all_nodes() && reports_for(&candidates.index.all, *vip, candidates);
         if reports_for_all || bgp.reported.contains(vip) {
             causes.push((*vip, cause.clone()));
         }
@@ -139,7 +156,7 @@ fn bgp_causes_to_report(
 /// If no node may answer for the vip, none can probe it, so BGP does not wait. But it does wait if the Eip is gone,
 /// because the deletion may have ended the probes. A node on another LAN hears no owner, and waits until the vip is no
 /// longer new.
-fn waits_for_probe(vip: &Vip<'_>, layer2: &Layer2Decision, view: &LocalView, memory: &Memory) -> bool {
+fn waits_for_probe(vip: &Vip, layer2: &Layer2Decision, view: &LocalView, memory: &Memory) -> bool {
     vip.is_new
         && layer2.election_of(vip.address).is_some_and(|election| !election.nodes.is_empty() || vip.outlives_eip)
         && !view.owners.contains_key(&vip.address)

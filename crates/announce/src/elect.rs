@@ -7,19 +7,18 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use ironlb_model::{NodeSet, VipKey};
 
 use crate::candidates::Candidates;
 
 /// The nodes that may own a vip.
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VipCandidates {
-    pub(crate) vip: IpAddr,
     pub(crate) nodes: NodeSet,
     /// All candidates, best first.
-    pub(crate) tiers: Rc<[NodeSet]>,
+    pub(crate) tiers: Arc<[NodeSet]>,
     /// The node that gets the vip without an election: the one that `ironlb rebalance` has chosen, or else the owner.
     /// Either must be in `nodes`.
     pub(crate) fixed_owner: Option<usize>,
@@ -59,25 +58,33 @@ impl LoadGroup {
 }
 
 /// The owner of each vip, in the order of `vips`; `None` if no node may announce the vip.
-pub(crate) fn elect(vips: &[VipCandidates], candidates: &Candidates<'_>) -> Vec<Option<usize>> {
-    // The bound and the loads of a group must be complete before its first election.
-    let (mut groups, group_of_each_vip) = group_by_best_nodes(vips);
+pub(crate) fn elect<'v>(
+    vips: impl Iterator<Item = (IpAddr, &'v VipCandidates)> + Clone,
+    candidates: &Candidates<'_>,
+) -> Vec<Option<usize>> {
+    // Only a vip without an owner needs the loads.
+    if vips.clone().all(|(_, vip)| vip.fixed_owner.is_some() || vip.nodes.is_empty()) {
+        return vips.map(|(_, vip)| vip.fixed_owner).collect();
+    }
 
-    let mut elected = Vec::with_capacity(vips.len());
-    for (vip, group) in vips.iter().zip(group_of_each_vip) {
+    // The bound and the loads of a group must be complete before its first election.
+    let (mut groups, group_of_each_vip) = group_by_best_nodes(vips.clone().map(|(_, vip)| vip));
+
+    let mut elected = Vec::with_capacity(group_of_each_vip.len());
+    for ((address, vip), group) in vips.zip(group_of_each_vip) {
         elected.push(match vip.fixed_owner {
             Some(owner) => Some(owner),
-            None => groups[group].assign(vip.vip, candidates),
+            None => groups[group].assign(address, candidates),
         });
     }
     elected
 }
 
 /// The groups with the loads of the present owners, and for each vip the index of its group.
-fn group_by_best_nodes(vips: &[VipCandidates]) -> (Vec<LoadGroup>, Vec<usize>) {
+fn group_by_best_nodes<'v>(vips: impl Iterator<Item = &'v VipCandidates>) -> (Vec<LoadGroup>, Vec<usize>) {
     let mut groups: Vec<LoadGroup> = Vec::new();
     let mut group_by_nodes: BTreeMap<NodeSet, usize> = BTreeMap::new();
-    let mut group_of_each_vip = Vec::with_capacity(vips.len());
+    let mut group_of_each_vip = Vec::new();
     for vip in vips {
         let best = best_of(&vip.nodes, &vip.tiers);
         let index = *group_by_nodes.entry(best.clone()).or_insert(groups.len());
@@ -96,8 +103,14 @@ fn group_by_best_nodes(vips: &[VipCandidates]) -> (Vec<LoadGroup>, Vec<usize>) {
 }
 
 /// The rank of a node that was not elected: 1 for the best of them.
-pub(crate) fn rank(vip: &VipCandidates, node: usize, elected: usize, candidates: &Candidates<'_>) -> u32 {
-    let key = VipKey::of(vip.vip);
+pub(crate) fn rank(
+    address: IpAddr,
+    vip: &VipCandidates,
+    node: usize,
+    elected: usize,
+    candidates: &Candidates<'_>,
+) -> u32 {
+    let key = VipKey::of(address);
     let score = |n: usize| candidates.nodes.get(n).map_or(0, |candidate| candidate.key.score(key));
     let own = score(node);
 

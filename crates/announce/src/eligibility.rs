@@ -12,20 +12,20 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, InterfaceName, IpFamily, Nic};
+use ironlb_model::{Eip, InterfaceName, IpFamily, Nic, NodeName};
 
 pub(crate) use self::judgment::Judgment;
-use self::rules::EipRules;
+use self::rules::{EipRules, Owner};
+use crate::WithholdCause;
 use crate::candidates::Candidates;
+use crate::common::Common;
 use crate::interface::wired_nics;
 use crate::vips::Vip;
-use crate::{LocalView, Snapshot, WithholdCause};
 
-/// Judges the vips of a snapshot for one speaker and one protocol.
+/// Judges vips for one speaker and one protocol. It reads only [`Common`] and its arguments, so a memo can keep its
+/// results.
 #[derive(Debug)]
 pub(crate) struct Judge<'a> {
-    snapshot: &'a Snapshot,
-    view: &'a LocalView,
     candidates: &'a Candidates<'a>,
     /// False if the rules of BGP apply.
     is_layer2: bool,
@@ -34,20 +34,24 @@ pub(crate) struct Judge<'a> {
 }
 
 impl<'a> Judge<'a> {
-    pub(crate) fn layer2(snapshot: &'a Snapshot, view: &'a LocalView, candidates: &'a Candidates<'a>) -> Self {
-        Self { snapshot, view, candidates, is_layer2: true, eips: BTreeMap::new() }
+    pub(crate) fn layer2(candidates: &'a Candidates<'a>) -> Self {
+        Self { candidates, is_layer2: true, eips: BTreeMap::new() }
     }
 
-    pub(crate) fn bgp(snapshot: &'a Snapshot, view: &'a LocalView, candidates: &'a Candidates<'a>) -> Self {
-        Self { is_layer2: false, ..Self::layer2(snapshot, view, candidates) }
+    pub(crate) fn bgp(candidates: &'a Candidates<'a>) -> Self {
+        Self { is_layer2: false, ..Self::layer2(candidates) }
     }
 
-    /// The nodes that may announce this vip. The error is a reason that all nodes have.
-    pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgment<'_>, WithholdCause> {
-        let Self { snapshot, view, candidates, is_layer2, .. } = *self;
+    /// The nodes that may announce this vip, which has this `owner` in Layer 2. The error is a reason that all nodes have.
+    pub(crate) fn judge<'j>(
+        &'j mut self,
+        vip: &'j Vip,
+        owner: Option<&NodeName>,
+    ) -> Result<Judgment<'j>, WithholdCause> {
+        let Self { candidates, is_layer2, .. } = *self;
         let eip = self.check_announceable(vip)?;
 
-        let owner = view.owners.get(&vip.address).and_then(|node| candidates.index.get(node));
+        let owner = Owner { name: owner, index: owner.and_then(|node| candidates.index.get(node)) };
         let eip_rules = self.get_or_build_rules(eip);
         let choices = || eip_rules.choices_for_sharing(candidates, vip, owner);
         let Some(with_endpoint) = vip.holders.nodes_with_endpoint(&candidates.index, choices) else {
@@ -56,7 +60,7 @@ impl<'a> Judge<'a> {
                 family: IpFamily::of(vip.address),
             });
         };
-        let judge_with = |nodes| Judgment::new(vip, eip, owner, eip_rules, candidates).narrowed(nodes, snapshot, view);
+        let judge_with = |nodes| Judgment::new(vip, eip, owner.index, eip_rules, candidates).narrowed(nodes, owner);
         let mut judgment = judge_with(with_endpoint);
 
         // The nodes that serve all Services of a shared vip may count as alive and still not claim it, for example if
@@ -70,24 +74,25 @@ impl<'a> Judge<'a> {
         Ok(judgment)
     }
 
-    fn get_or_build_rules(&mut self, eip: &'a Arc<Eip>) -> &EipRules<'a> {
+    fn get_or_build_rules(&mut self, eip: &Arc<Eip>) -> &EipRules<'a> {
         let entry = self.eips.entry(Arc::as_ptr(eip));
-        entry.or_insert_with(|| EipRules::new(eip, self.is_layer2, self.candidates, self.view))
+        entry.or_insert_with(|| EipRules::new(eip, self.is_layer2, self.candidates))
     }
 
     /// Returns the Eip of the vip. The error is a reason that all nodes have.
-    fn check_announceable(&self, vip: &'a Vip<'a>) -> Result<&'a Arc<Eip>, WithholdCause> {
-        if let Some(workload) = self.snapshot.openelb.first() {
+    fn check_announceable<'v>(&self, vip: &'v Vip) -> Result<&'v Arc<Eip>, WithholdCause> {
+        let Common { snapshot, view, .. } = self.candidates.common;
+        if let Some(workload) = snapshot.openelb.first() {
             return Err(WithholdCause::OpenElbRunning { workload: workload.clone() });
         }
         let eip = vip.eip.as_ref().ok_or(WithholdCause::NoPool)?;
         if vip.is_new
-            && let Some(host) = self.view.used.get(&vip.address)
+            && let Some(host) = view.used.get(&vip.address)
         {
             return Err(WithholdCause::InConflict { host: *host });
         }
         // A node that announced this address would take the traffic of the node that has the address.
-        if let Some(node) = vip.node {
+        if let Some(node) = &vip.node {
             return Err(WithholdCause::NodeAddress { node: node.clone() });
         }
         Ok(eip)
@@ -95,7 +100,8 @@ impl<'a> Judge<'a> {
 
     /// The interfaces of this node on which it could answer for an address of an Eip, each with such an address.
     pub(crate) fn find_own_interfaces(&mut self) -> Vec<(IpAddr, InterfaceName)> {
-        let Self { snapshot, view, candidates, .. } = *self;
+        let candidates = self.candidates;
+        let Common { snapshot, view, .. } = candidates.common;
         let Some(node) = candidates.own_node() else { return Vec::new() };
         let wired = snapshot.speakers.get(&view.node).map_or_default(|report| wired_nics(report, view));
 
@@ -122,15 +128,16 @@ impl<'a> Judge<'a> {
     }
 
     /// True if the subnet of the vip is on another LAN than this interface of this node.
-    pub(crate) fn is_on_other_lan(&self, vip: &Vip<'_>, interface: &InterfaceName) -> bool {
-        let Some(rules) = vip.eip.as_ref().and_then(|eip| self.eips.get(&Arc::as_ptr(eip))) else { return false };
-        let Some(lan) = rules.lans.client_lan(vip.address, self.snapshot, self.view) else { return false };
-        let Some(own) = self.view.interfaces.by_name.get(interface) else { return false };
+    pub(crate) fn is_on_other_lan(&mut self, vip: &Vip, interface: &InterfaceName) -> bool {
+        let Common { snapshot, view, .. } = self.candidates.common;
+        let Some(eip) = &vip.eip else { return false };
+        let Some(lan) = self.get_or_build_rules(eip).lans.client_lan(vip.address, snapshot, view) else { return false };
+        let Some(own) = view.interfaces.by_name.get(interface) else { return false };
         !Nic::from(own).subnets().any(|subnet| lan.contains(&subnet))
     }
 
     /// The interface on which this node would answer for a vip, also if the vip is refused.
-    pub(crate) fn interface(&mut self, vip: &'a Vip<'a>) -> Option<&'a InterfaceName> {
+    pub(crate) fn interface(&mut self, vip: &Vip) -> Option<&'a InterfaceName> {
         let candidates = self.candidates;
         // The rules of a deleted Eip do not exist yet if `check_announceable` has refused all its vips.
         self.get_or_build_rules(vip.eip.as_ref()?).lans.own_interface(candidates, vip.address)

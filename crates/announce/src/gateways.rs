@@ -13,7 +13,7 @@ use ironlb_model::{Eip, EipName, Interface, InterfaceName, Interfaces, IpFamily,
 
 pub use self::check::GatewayCheck;
 use crate::layer2::Layer2Spec;
-use crate::vips::Vip;
+use crate::vips::VipMap;
 use crate::{BadReturnPath, BgpPlan, KernelPaths};
 
 /// What this node does for `spec.gateways` of all Eips.
@@ -52,7 +52,7 @@ struct Group<'a> {
 
 impl Gateways {
     pub(crate) fn plan(
-        vips: &[Vip<'_>],
+        vips: &VipMap,
         interfaces: &Interfaces,
         owned: &BTreeMap<IpAddr, Layer2Spec>,
         bgp: &BgpPlan,
@@ -165,10 +165,10 @@ fn problem_of_kernel(
 }
 
 /// The oldest Eip comes first, so a new one does not take its number.
-fn groups<'a>(vips: &'a [Vip<'_>]) -> impl Iterator<Item = Group<'a>> {
+fn groups(vips: &VipMap) -> impl Iterator<Item = Group<'_>> {
     let mut groups = BTreeMap::new();
     // The address of a node is not announced, and the node's own traffic must keep its path.
-    for vip in vips.iter().filter(|vip| vip.node.is_none()) {
+    for vip in vips.values().filter(|vip| vip.node.is_none()) {
         let Some(eip) = vip.eip.as_ref().map(Arc::as_ref) else { continue };
         let Some(gateway) = eip.gateway_for(vip.address) else { continue };
         let group = groups.entry((eip.created, &eip.name, gateway)).or_insert(Group { eip, gateway, vips: Vec::new() });

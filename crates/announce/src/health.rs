@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ironlb_model::{Carrier, Health, IpFamily, NodeName, NodeSet, Served, Service, Timestamp, seeded_fnv};
+use ironlb_model::{Carrier, Difference, Health, IpFamily, NodeName, NodeSet, Served, Timestamp};
 
-use crate::vips::Vip;
+use crate::common::Common;
+use crate::vips::{Vip, VipMap};
 use crate::{LocalView, Memory};
 
 /// Which nodes have lost their cluster link or the API server, as far as this node can judge that.
@@ -17,10 +18,7 @@ pub(crate) struct NodeHealth<'a> {
     /// In the order of their indexes in a [`NodeSet`].
     candidates: Vec<&'a NodeName>,
     view: &'a LocalView,
-    /// True if this node had the API server for [`Health::CUT_OFF_AFTER`]. Otherwise all nodes may have lost it.
-    had_api_server: bool,
-    /// The vips whose owners cannot see that another Service has the vip now.
-    reallocated: BTreeSet<IpAddr>,
+    common: &'a Common,
 }
 
 /// The facts about one vip that are the same for all nodes.
@@ -34,17 +32,8 @@ struct VipFacts<'a> {
 }
 
 impl<'a> NodeHealth<'a> {
-    pub(crate) fn new(candidates: Vec<&'a NodeName>, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
-        let mut reallocated = BTreeSet::new();
-        for (vip, (owner, at)) in &memory.reallocated {
-            let was_stale_then = view.unhealthy.get(owner).is_some_and(|health| now.since(*at) <= health.stale_for);
-            if was_stale_then && may_replace(view, owner) {
-                reallocated.insert(*vip);
-            }
-        }
-
-        let had_api_server = view.current_since.is_some_and(|since| now.since(since) >= Health::CUT_OFF_AFTER);
-        Self { candidates, view, had_api_server, reallocated }
+    pub(crate) fn new(candidates: Vec<&'a NodeName>, common: &'a Common) -> Self {
+        Self { candidates, view: &common.view, common }
     }
 
     fn carrier(&self, node: &NodeName) -> Carrier {
@@ -52,15 +41,15 @@ impl<'a> NodeHealth<'a> {
     }
 
     fn is_cut_off(&self, node: &NodeName) -> bool {
-        self.had_api_server && self.view.unhealthy.get(node).is_some_and(|health| health.is_cut_off())
+        self.common.had_api_server && self.view.unhealthy.get(node).is_some_and(|health| health.is_cut_off())
     }
 
     /// The nodes that may replace an owner without the API server. `None` for other owners.
     ///
     /// Such an owner may still serve. So this is the last rule: a node that any other rule excludes does not get the
     /// vip.
-    pub(crate) fn successors(&self, vip: &Vip<'_>, first_owners: &NodeSet) -> Option<NodeSet> {
-        let owner = self.view.owners.get(&vip.address).filter(|owner| self.is_cut_off(owner))?;
+    pub(crate) fn successors(&self, vip: &Vip, owner: Option<&NodeName>, first_owners: &NodeSet) -> Option<NodeSet> {
+        let owner = owner.filter(|owner| self.is_cut_off(owner))?;
         if !vip.has_endpoint_besides(|node| self.is_isolated(node)) {
             return None;
         }
@@ -74,21 +63,21 @@ impl<'a> NodeHealth<'a> {
     }
 
     /// The nodes that can serve this vip in Layer 2. `None` if all nodes are healthy.
-    pub(crate) fn nodes_able_to_serve(&self, vip: &Vip<'_>) -> Option<NodeSet> {
+    pub(crate) fn nodes_able_to_serve(&self, vip: &Vip, owner: Option<&NodeName>) -> Option<NodeSet> {
         if self.view.unhealthy.is_empty() {
             return None;
         }
         let facts = VipFacts {
-            owner: self.view.owners.get(&vip.address),
+            owner,
             is_local: vip.holders.are_local(),
-            is_reallocated: self.reallocated.contains(&vip.address),
+            is_reallocated: self.common.reallocated.contains(&vip.address),
             has_reachable_endpoint: vip.has_endpoint_besides(|node| self.is_isolated(node)),
             has_endpoint_with_carrier: vip.has_endpoint_besides(|node| self.carrier(node) == Carrier::Lost),
         };
         Some(NodeSet::of(&self.candidates, |node| self.can_serve(node, vip, &facts)))
     }
 
-    fn can_serve(&self, node: &NodeName, vip: &Vip<'_>, facts: &VipFacts<'_>) -> bool {
+    fn can_serve(&self, node: &NodeName, vip: &Vip, facts: &VipFacts<'_>) -> bool {
         let is_owner = facts.owner == Some(node);
         if is_owner && facts.is_reallocated {
             // Its kube-proxy does not know the Service that has the vip now.
@@ -116,7 +105,7 @@ impl<'a> NodeHealth<'a> {
     }
 
     /// True if routers should prefer the routes of other nodes to this vip.
-    pub(crate) fn lowers_preference(&self, vip: &Vip<'_>) -> bool {
+    pub(crate) fn lowers_preference(&self, vip: &Vip) -> bool {
         let own = &self.view.node;
         self.carrier(own) != Carrier::Up && !vip.holders.are_local() && vip.has_endpoint_besides(|node| node == own)
     }
@@ -136,35 +125,40 @@ pub(crate) fn next_change(view: &LocalView) -> Option<Timestamp> {
     view.current_since.map(|since| since + Health::CUT_OFF_AFTER)
 }
 
-/// Updates [`Memory::services`] and [`Memory::reallocated`].
-pub(crate) fn remember_services(vips: &[Vip<'_>], view: &LocalView, memory: &mut Memory, now: Timestamp) {
+/// Updates [`Memory::reallocated`]. Call it before [`Memory::vips`] is replaced.
+pub(crate) fn remember_reallocations(vips: &VipMap, view: &LocalView, memory: &mut Memory, now: Timestamp) {
     memory.reallocated.retain(|vip, (owner, _)| view.owners.get(vip) == Some(owner));
 
-    let services: Vec<(IpAddr, u64)> = vips.iter().map(|vip| (vip.address, identity_hash(vip.service))).collect();
-    if let Some(before) = &memory.services
-        && *before != services
-    {
-        let changed = services.iter().filter(|service| before.binary_search(service).is_err());
-        for (vip, _) in changed {
-            if let Some(owner) = view.owners.get(vip) {
-                memory.reallocated.insert(*vip, (owner.clone(), now));
-            }
+    let Some(before) = &memory.vips else { return };
+    // A Service can be created again with the same name.
+    let has_same_service =
+        |old: &Vip, new: &Vip| old.service.id == new.service.id && old.service.created == new.service.created;
+    for Difference { key, old, new } in vips.differences(before) {
+        if new.is_some_and(|new| !old.is_some_and(|old| has_same_service(old, new)))
+            && let Some(owner) = view.owners.get(key)
+        {
+            memory.reallocated.insert(*key, (owner.clone(), now));
         }
     }
-    memory.services = Some(services);
 }
 
-/// A Service that is created again with the same name gets another hash.
-fn identity_hash(service: &Service) -> u64 {
-    let name = service.id.namespace.as_str().bytes().chain(*b"/").chain(service.id.name.bytes());
-    seeded_fnv(service.created.0.cast_unsigned(), name)
+/// The vips whose owners cannot see that another Service has the vip now.
+pub(crate) fn unseen_reallocations(view: &LocalView, memory: &Memory, now: Timestamp) -> BTreeSet<IpAddr> {
+    let mut unseen = BTreeSet::new();
+    for (vip, (owner, at)) in &memory.reallocated {
+        let was_stale_then = view.unhealthy.get(owner).is_some_and(|health| now.since(*at) <= health.stale_for);
+        if was_stale_then && may_replace(view, owner) {
+            unseen.insert(*vip);
+        }
+    }
+    unseen
 }
 
-impl Vip<'_> {
+impl Vip {
     /// An endpoint on an unknown node counts. All nodes are known while a node is unhealthy.
     fn has_endpoint_besides(&self, is_ignored: impl Fn(&NodeName) -> bool) -> bool {
         let family = IpFamily::of(self.address);
-        let mut all = self.holders.served.iter().filter_map(|Served { endpoints, .. }| *endpoints);
+        let mut all = self.holders.served.iter().filter_map(|Served { endpoints, .. }| endpoints.as_ref());
         self.holders.is_served_without_endpoints
             || all.any(|reduced| match reduced.on_nodes() {
                 Some(endpoints) => endpoints.any_usable_besides(family, &is_ignored),
@@ -173,7 +167,7 @@ impl Vip<'_> {
     }
 
     fn has_endpoint_on(&self, node: &NodeName) -> bool {
-        let mut all = self.holders.served.iter().filter_map(|Served { endpoints, .. }| (*endpoints)?.on_nodes());
+        let mut all = self.holders.served.iter().filter_map(Served::on_nodes);
         all.any(|endpoints| endpoints.usable_on(node, IpFamily::of(self.address)))
     }
 }

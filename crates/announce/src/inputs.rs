@@ -1,35 +1,95 @@
 //! What a decision gets of the pods and their interfaces. Both come and go all day, and a speaker decides only if these
 //! inputs differ from the last ones.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ironlb_model::{
-    Endpoint, Endpoints, EndpointsMap, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, NodeName, PodKey,
-    ReducedEndpoints, Reducer, Service, TrafficPolicy, is_link_local,
+    Eip, EipName, Endpoint, Endpoints, EndpointsMap, Interface, InterfaceName, Interfaces, IpFamily, Memo, Neighbor,
+    NodeName, PodKey, Pools, ReducedEndpoints, Service, ServiceId, SharedMap, TrafficPolicy, is_link_local,
 };
 
 use crate::forwarding::OTHER_PROXIES;
-use crate::{FullSnapshot, Snapshot};
+use crate::vips::VipsMemo;
+use crate::{FullSnapshot, Snapshot, Vips};
 
 /// A snapshot as the state machine of a speaker receives it. The pods are separate, so that most of their changes leave
 /// `reduced` equal and cause no decision.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Objects {
     /// All that a decision reads while [`LocalView::unhealthy`](crate::LocalView::unhealthy) is empty.
     pub reduced: Arc<Snapshot>,
+    /// The vips of `reduced`.
+    pub vips: Vips,
     /// The complete endpoints.
     pub pods: EndpointsMap,
+}
+
+/// What [`Objects::new`] has computed for the last snapshot.
+#[derive(Debug, Clone, Default)]
+pub struct ObjectsMemo {
+    endpoints: Memo<NodeName, ServiceId, Service, Endpoints, ReducedEndpoints>,
+    /// The Eips of that snapshot, with their statuses.
+    eips: BTreeMap<EipName, Arc<Eip>>,
+    vips: VipsMemo,
+    last: Option<Objects>,
+}
+
+/// What [`Objects::vips_with_pods`] has computed for the last objects.
+#[derive(Debug, Clone, Default)]
+pub struct PodsMemo {
+    endpoints: Memo<(), ServiceId, Endpoints, (), ReducedEndpoints>,
+    vips: VipsMemo,
 }
 
 impl Objects {
     /// Splits a snapshot for the speaker of this node. A tenant decides how long that takes, so do not call it in the
     /// thread that sends hellos.
     #[must_use]
-    pub fn new(snapshot: &FullSnapshot, node: &NodeName, reducer: &mut Reducer<ReducedEndpoints>) -> Self {
-        let reduced =
-            reducer.update(&snapshot.services, &snapshot.endpoints, |service, all| reduce(service, all, node));
-        Self { reduced: Arc::new(snapshot.with_endpoints(reduced)), pods: snapshot.endpoints.clone() }
+    pub fn new(snapshot: &FullSnapshot, node: &NodeName, memo: &mut ObjectsMemo) -> Self {
+        let FullSnapshot { services, endpoints: pods, .. } = snapshot;
+        let endpoints = memo.endpoints.update(node, services, pods, |_, one, all| Some(reduce(one, all?, node)));
+        let reduced = Snapshot { eips: memo.trimmed_eips(snapshot), ..snapshot.with_endpoints(endpoints) };
+
+        let (reduced, vips) = match memo.last.take() {
+            Some(last) if *last.reduced == reduced => (last.reduced, last.vips),
+            _ => {
+                let vips = memo.vips.update(&reduced);
+                (Arc::new(reduced), vips)
+            }
+        };
+        memo.last.insert(Self { reduced, vips, pods: pods.clone() }).clone()
+    }
+
+    /// The vips with their complete endpoints.
+    #[must_use]
+    pub fn vips_with_pods(&self, memo: &mut PodsMemo) -> Vips {
+        let unreduced = |_: &_, all: &Arc<Endpoints>, _: Option<&_>| Some(ReducedEndpoints::Nodes(Arc::clone(all)));
+        let endpoints = memo.endpoints.update(&(), &self.pods, &SharedMap::default(), unreduced);
+        memo.vips.update(&self.reduced.with_endpoints(endpoints))
+    }
+}
+
+impl ObjectsMemo {
+    /// The result of the last call of [`Objects::new`].
+    #[must_use]
+    pub fn last(&self) -> Option<&Objects> {
+        self.last.as_ref()
+    }
+
+    /// Each new Service changes the status of its Eip, and that must not change all vips of the Eip.
+    fn trimmed_eips(&mut self, snapshot: &FullSnapshot) -> BTreeMap<EipName, Arc<Eip>> {
+        let mut eips = self.last.as_ref().map_or_default(|last| last.reduced.eips.clone());
+        if self.eips != snapshot.eips {
+            self.eips.clone_from(&snapshot.eips);
+            let last = std::mem::take(&mut eips);
+            for eip in Pools::new(snapshot).trimmed_eips() {
+                // Decisions tell Eips apart by their allocations.
+                let equal = last.get(&eip.name).filter(|last| ***last == eip).cloned();
+                eips.insert(eip.name.clone(), equal.unwrap_or_else(|| Arc::new(eip)));
+            }
+        }
+        eips
     }
 }
 

@@ -39,12 +39,12 @@ pub(crate) fn wired_nics<'a>(report: &'a SpeakerSummary, view: &'a LocalView) ->
 }
 
 /// Why this node has no interface that the Eip allows.
-pub(crate) fn why_no_interface(choice: &NicChoice<'_>, view: &LocalView) -> WithholdCause {
+pub(crate) fn why_no_interface(choice: &NicChoice, view: &LocalView) -> WithholdCause {
     match choice {
         NicChoice::Any => WithholdCause::NoSubnet,
         NicChoice::Named(names) => match names.iter().find_map(|name| find_by_name(&view.interfaces, name)) {
             Some(interface) => why_unusable(interface),
-            None => WithholdCause::InterfaceMissing { wanted: names.iter().copied().cloned().collect() },
+            None => WithholdCause::InterfaceMissing { wanted: names.clone() },
         },
         NicChoice::CanReach(target) => {
             let mut suitable = view.interfaces.by_name.values().filter(|interface| is_suitable(interface));

@@ -84,7 +84,7 @@ mod tests {
 
     use super::*;
     use crate::site::{interface, interfaces, ip, node_name, site, vip};
-    use crate::{LocalView, Memory, step};
+    use crate::{LocalView, Memory, full_step};
 
     const ETH0: &str = "net/ipv4/conf/eth0/forwarding";
 
@@ -182,7 +182,7 @@ mod tests {
                 faults: NodeFaults::with_kube_proxy(Some(true)),
                 ..LocalView::new(node_name(0))
             };
-            let mut decided = step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
+            let mut decided = full_step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
             change(&mut decided, &mut view.interfaces);
 
             let read = |path: &str| off.contains(&path).then_some(0);
@@ -200,7 +200,7 @@ mod tests {
             faults: NodeFaults::with_kube_proxy(Some(true)),
             ..LocalView::new(node_name(0))
         };
-        let mut decided = step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
+        let mut decided = full_step(&site(1, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
         decided.withheld = [(ip("fd00::1"), crate::WithholdCause::NoPool)].into();
 
         for forced in [None, Some(0), Some(1)] {
@@ -221,7 +221,7 @@ mod tests {
                 faults: NodeFaults::with_kube_proxy(Some(true)),
                 ..LocalView::new(node_name(node))
             };
-            let decided = step(&site(3, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
+            let decided = full_step(&site(3, 1), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
 
             let found = IpForwarding::check(&decided, &decided.report, &view.interfaces, |_| Some(0));
 

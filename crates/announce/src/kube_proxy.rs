@@ -14,12 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{Eip, Endpoints, IpFamily, Node, ReducedEndpoints, Served, Timestamp, TrafficPolicy};
+use ironlb_model::{Eip, Endpoints, IpFamily, Node, Served, Timestamp, TrafficPolicy};
 
 use crate::candidates::{Candidate, Candidates};
+use crate::common::Common;
 use crate::memory::Proxied;
-use crate::vips::Vip;
-use crate::{LocalView, Memory, ProxyAnswer, ProxyProbe, Snapshot};
+use crate::vips::{Vip, VipMap};
+use crate::{LocalView, Memory, ProxyAnswer, ProxyProbe};
 
 /// The usual limit of the wait for kube-proxy. Chosen, because kube-proxy programs a node once a second by default
 /// (`minSyncPeriod`), and some replacements of kube-proxy do not serve the port.
@@ -31,8 +32,8 @@ pub(crate) const LONGEST_WAIT: Duration = Duration::from_mins(1);
 
 /// Updates `memory.proxied`, and returns the probes to kube-proxy for the vips that wait.
 pub(crate) fn update_waits(
-    vips: &[Vip<'_>],
-    snapshot: &Snapshot,
+    vips: &VipMap,
+    common: &Common,
     view: &LocalView,
     memory: &mut Memory,
     now: Timestamp,
@@ -40,11 +41,11 @@ pub(crate) fn update_waits(
     let before = std::mem::take(&mut memory.proxied);
     let mut proxied = BTreeMap::new();
     let mut probes = BTreeSet::new();
-    let Some(node) = snapshot.nodes.get(&view.node) else { return probes };
+    let Some(node) = common.snapshot.nodes.get(&view.node) else { return probes };
 
     // Few decisions have a wait.
-    let candidates = LazyCell::new(|| Candidates::with_restarting(snapshot, view, memory, now));
-    for vip in vips {
+    let candidates = LazyCell::new(|| Candidates::with_restarting(common));
+    for vip in vips.values() {
         // A vip that is announced already, perhaps by the previous speaker, does not wait.
         let state_of = |address: SocketAddr| {
             let is_announced = memory.advertised.contains(&vip.address) || memory.answering.contains_key(&vip.address);
@@ -52,26 +53,26 @@ pub(crate) fn update_waits(
                 if is_announced || memory.follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
             before.get(&(vip.address, address.port())).copied().unwrap_or(initial)
         };
-        let is_served_here = |served: &Served<'_>| match health_check_address(node, *served, vip.address) {
+        let is_served_here = |served: &Served| match health_check_address(node, served, vip.address) {
             Some(address) => state_of(address) == Proxied::Served,
             None => served.service.traffic_policy == TrafficPolicy::Cluster,
         };
 
         for served in &vip.holders.served {
-            let Some(address) = health_check_address(node, *served, vip.address) else { continue };
+            let Some(address) = health_check_address(node, served, vip.address) else { continue };
             let mut state = state_of(address);
             if let Proxied::WaitsSince(since) = state {
                 let probe = ProxyProbe { address, since };
-                let pods = served.endpoints.and_then(ReducedEndpoints::on_nodes);
-                let limit = match (view.proxy_answers.get(&probe), other_nodes(vip, pods, &candidates, view)) {
-                    (Some(ProxyAnswer::Serves), _) => Duration::ZERO,
-                    (Some(ProxyAnswer::NotYet), OtherNodes::Serve) => LONGEST_WAIT,
-                    // The other Services of the vip would have no route during the wait.
-                    (_, OtherNodes::None) if vip.in_bgp() && vip.holders.served.iter().any(is_served_here) => {
-                        Duration::ZERO
-                    }
-                    _ => KUBE_PROXY_WAIT,
-                };
+                let limit =
+                    match (view.proxy_answers.get(&probe), other_nodes(vip, served.on_nodes(), &candidates, view)) {
+                        (Some(ProxyAnswer::Serves), _) => Duration::ZERO,
+                        (Some(ProxyAnswer::NotYet), OtherNodes::Serve) => LONGEST_WAIT,
+                        // The other Services of the vip would have no route during the wait.
+                        (_, OtherNodes::None) if vip.in_bgp() && vip.holders.served.iter().any(is_served_here) => {
+                            Duration::ZERO
+                        }
+                        _ => KUBE_PROXY_WAIT,
+                    };
                 if now.since(since) >= limit {
                     state = Proxied::Served;
                 } else {
@@ -96,7 +97,7 @@ enum OtherNodes {
     Serve,
 }
 
-fn other_nodes(vip: &Vip<'_>, pods: Option<&Endpoints>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
+fn other_nodes(vip: &Vip, pods: Option<&Endpoints>, candidates: &Candidates<'_>, view: &LocalView) -> OtherNodes {
     if let Some(eip) = vip.eip.as_deref().filter(|eip| eip.in_bgp())
         && let Some(own) = candidates.own
     {
@@ -110,7 +111,7 @@ fn other_nodes(vip: &Vip<'_>, pods: Option<&Endpoints>, candidates: &Candidates<
 }
 
 /// A node serves if it has a session, and a serving pod of each `Local` Service that has one on this node.
-fn other_nodes_in_bgp(vip: &Vip<'_>, eip: &Eip, own: &Candidate<'_>, all: &[Candidate<'_>]) -> OtherNodes {
+fn other_nodes_in_bgp(vip: &Vip, eip: &Eip, own: &Candidate<'_>, all: &[Candidate<'_>]) -> OtherNodes {
     let mut found = OtherNodes::None;
     for other in all.iter().filter(|other| other.name != own.name) {
         let has_pods = vip.holders.can_stand_in(other.name, own.name);
@@ -130,13 +131,13 @@ fn other_nodes_in_bgp(vip: &Vip<'_>, eip: &Eip, own: &Candidate<'_>, all: &[Cand
 ///
 /// kube-proxy counts only ready endpoints, and has one server for each family. A terminating endpoint was ready before,
 /// so kube-proxy knows it already.
-fn health_check_address(node: &Node, Served { service, endpoints }: Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
+fn health_check_address(node: &Node, served @ Served { service, .. }: &Served, vip: IpAddr) -> Option<SocketAddr> {
     if service.traffic_policy != TrafficPolicy::Local {
         return None;
     }
     let port = service.health_check_node_port?;
     let family = IpFamily::of(vip);
-    let endpoints = endpoints?.on_nodes()?;
+    let endpoints = served.on_nodes()?;
     if !endpoints.any_ready(family) || !endpoints.usable_on(&node.name, family) {
         return None;
     }

@@ -2,9 +2,10 @@
 //!
 //! The main steps, by module:
 //! - `inputs`: what a decision gets of the pods;
-//! - `vips`: which vips exist, and their protocol;
+//! - `holder_index`, `vips`: which vips exist, and their protocol;
+//! - `common`: the inputs that are the same for all vips;
 //! - `candidates`, `interface`, `health`, `eligibility`: which nodes may announce a vip, and why another node may not;
-//! - `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
+//! - `standing`, `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `boot`, `kube_proxy`: whether this node can already forward connections;
 //! - `proxy_table`, `ip_forwarding`, `data_path`: whether a node has a [fault](ironlb_model::NodeFault), and when vips
@@ -15,8 +16,9 @@
 //! - `report`: what the Speaker object shows;
 //! - `rebalance`: which vips to move to other nodes.
 //!
-//! This crate does no IO. It remembers only [`Memory`], which the caller keeps. Two nodes with the same view elect the
-//! same owner. Nodes with different views may elect two. Then the node with the worse claim stops (crate `membership`).
+//! This crate does no IO. It remembers only [`Memory`], which the caller keeps. Memos save work, and change no result
+//! (`docs/design/memos.md`). Two nodes with the same view elect the same owner. Nodes with different views may elect
+//! two. Then the node with the worse claim stops (crate `membership`).
 //!
 //! Invariants:
 //! - In [`Announcements`], a vip with one protocol is in exactly one of `layer2`, `bgp` and `withheld`. A vip with both
@@ -32,6 +34,7 @@ mod bgp;
 mod boot;
 mod candidates;
 mod cause;
+mod common;
 mod data_path;
 mod decide;
 mod departure;
@@ -41,6 +44,7 @@ mod eligibility;
 mod forwarding;
 mod gateways;
 mod health;
+mod holder_index;
 mod inputs;
 mod interface;
 mod ip_forwarding;
@@ -55,6 +59,7 @@ mod report;
 mod reporter;
 mod return_path;
 mod serving;
+mod standing;
 mod step;
 mod takeover;
 mod vips;
@@ -62,12 +67,12 @@ mod vips;
 pub use bgp::{BgpIdentity, BgpPlan, Restarts, SHUTDOWN_WAIT, SessionSpec};
 pub use boot::Boot;
 pub use cause::WithholdCause;
-pub use decide::Announcements;
+pub use decide::{Announcements, DecisionMemo};
 pub use departure::why_handed_over;
 pub use drain::{Drain, drain};
 pub use forwarding::{blocked_paths, other_proxy};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
-pub use inputs::{Objects, without_pod_interfaces};
+pub use inputs::{Objects, ObjectsMemo, PodsMemo, without_pod_interfaces};
 pub use interface::addresses_without_subnet;
 pub use ip_forwarding::IpForwarding;
 pub use ironlb_model::ExcludeLabel;
@@ -79,8 +84,8 @@ pub use proxy_table::{MissingProxyTables, ProxyStatus, replaces_proxy_table, ser
 pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
-pub use step::{Step, can_reach_targets, step};
-pub use vips::{Vip, awaited, vips};
+pub use step::{Step, can_reach_targets, full_step, step};
+pub use vips::{Vip, VipMap, Vips, awaited};
 
 /// The cluster as a speaker's decision sees it.
 pub type Snapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary, ironlb_model::ReducedMap>;

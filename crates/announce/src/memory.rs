@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
+use ironlb_model::{InterfaceName, NodeName, Timestamp};
 
 use crate::data_path::DataPathChanges;
 use crate::owners::Owners;
 use crate::takeover::Takeover;
-use crate::{Boot, Restarts, SessionSpec};
+use crate::{Boot, Restarts, SessionSpec, VipMap};
 
 /// What a speaker remembers from one decision to the next. Lost when the process ends.
 ///
@@ -27,10 +27,8 @@ pub struct Memory {
     pub excluded_vips: BTreeSet<IpAddr>,
     /// `None` before the first decision.
     pub owners: Option<Arc<Owners>>,
-    /// The Eip of each vip. Its settings stay in use after a user deletes the Eip.
-    pub last_eip: BTreeMap<IpAddr, Arc<Eip>>,
-    /// Each vip with a hash of its Service, sorted. `None` before the first decision.
-    pub services: Option<Vec<(IpAddr, u64)>>,
+    /// The vips of the last decision. The settings of their Eips stay in use after a user deletes an Eip.
+    pub vips: Option<VipMap>,
     /// The vips that got their Service while another node owned them: that node, and the time.
     pub reallocated: BTreeMap<IpAddr, (NodeName, Timestamp)>,
     /// The BGP sessions of the last decision, by the name of the BgpPeer.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ironlb_model::{NodeName, Timestamp};
 
-use crate::vips::Vip;
+use crate::vips::VipMap;
 use crate::{LocalView, Snapshot};
 
 /// Packets are forwarded to a former owner for at least this long. Chosen: the longest draining timeout of the load
@@ -37,7 +37,7 @@ impl Owners {
     /// The owners at `now`. A node that has lost a vip stays its former owner for [`DRAINING_TIME`].
     ///
     /// This node counts as an owner of the `awaited` addresses, so it becomes a former owner when they become vips.
-    pub(crate) fn updated(&self, vips: &[Vip<'_>], awaited: &[IpAddr], view: &LocalView, now: Timestamp) -> Self {
+    pub(crate) fn updated(&self, vips: &VipMap, awaited: &[IpAddr], view: &LocalView, now: Timestamp) -> Self {
         let mut current: Vec<_> = view.owners.iter().map(|(vip, node)| (*vip, node.clone())).collect();
         current.extend(awaited.iter().map(|address| (*address, view.node.clone())));
         current.sort();
@@ -59,7 +59,7 @@ impl Owners {
 
         former.retain(|owner, until| *until > now && !is_current(owner));
         // A released vip has no connections to keep.
-        former.retain(|(address, _), _| vips.binary_search_by_key(address, |vip| vip.address).is_ok());
+        former.retain(|(address, _), _| vips.contains_key(address));
         Self { current, former }
     }
 

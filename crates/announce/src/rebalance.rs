@@ -7,9 +7,10 @@ use std::net::IpAddr;
 use ironlb_model::{NodeName, NodeSet, ServiceId, Snapshot, Timestamp};
 
 use crate::candidates::Candidates;
+use crate::common::Common;
 use crate::elect::best_of;
 use crate::eligibility::Judge;
-use crate::vips::{Vip, vips};
+use crate::vips::{Vip, VipMap, Vips};
 use crate::{ExcludeLabel, LocalView, Memory};
 
 /// A vip that should get another owner.
@@ -45,13 +46,13 @@ pub enum Imbalance {
 /// The snapshot needs the endpoints of all Services. `exclude_label` is the setting of the speakers.
 #[must_use]
 pub fn rebalance(with_reports: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> {
-    let memory = Memory::default();
     let view = view_from_reports(with_reports, exclude_label);
     let snapshot = &with_reports.clone().map_reports(|report| report.into()).unreduced();
-    let candidates = Candidates::new(snapshot, &view, &memory, Timestamp::ZERO);
-    let vips = vips(snapshot, &memory);
+    let common = Common::new(snapshot, &view, &Memory::default(), Timestamp::ZERO);
+    let candidates = Candidates::new(&common);
+    let vips = Vips::of(snapshot).all;
 
-    let mut groups = group_by_best_nodes(&vips, snapshot, &view, &candidates);
+    let mut groups = group_by_best_nodes(&vips, &view, &candidates);
     groups.sort_by_key(|group| Reverse(group.owned.values().map(Vec::len).sum::<usize>()));
     if let Some(largest) = groups.first_mut() {
         let reports = candidates.nodes.iter().map(|candidate| with_reports.speakers.get(candidate.name));
@@ -74,16 +75,11 @@ fn view_from_reports(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> LocalV
 }
 
 /// Vips that have no owner, or that must not move, are left out.
-fn group_by_best_nodes<'a>(
-    vips: &'a [Vip<'a>],
-    snapshot: &crate::Snapshot,
-    view: &LocalView,
-    candidates: &Candidates<'_>,
-) -> Vec<Group<'a>> {
-    let mut judge = Judge::layer2(snapshot, view, candidates);
+fn group_by_best_nodes<'a>(vips: &'a VipMap, view: &LocalView, candidates: &Candidates<'_>) -> Vec<Group<'a>> {
+    let mut judge = Judge::layer2(candidates);
     let mut groups: BTreeMap<NodeSet, Group<'_>> = BTreeMap::new();
-    for vip in vips.iter().filter(|vip| vip.in_layer2()) {
-        let Ok(judgment) = judge.judge(vip) else { continue };
+    for vip in vips.values().filter(|vip| vip.in_layer2()) {
+        let Ok(judgment) = judge.judge(vip, view.owners.get(&vip.address)) else { continue };
         let Some(owner) = judgment.owner else { continue };
         let eip = judgment.eip;
 
@@ -121,9 +117,9 @@ struct Load {
 /// The vips that have the same best nodes.
 struct Group<'a> {
     /// The vips of each of these nodes.
-    owned: BTreeMap<usize, Vec<&'a Vip<'a>>>,
+    owned: BTreeMap<usize, Vec<&'a Vip>>,
     /// The vips that are [`Imbalance::Misplaced`], each with its owner.
-    misplaced: Vec<(&'a Vip<'a>, usize)>,
+    misplaced: Vec<(&'a Vip, usize)>,
     /// For each candidate: the number of other vips that count for it.
     unlisted: Vec<usize>,
 }
@@ -148,7 +144,7 @@ impl<'a> Group<'a> {
     }
 
     /// Takes a misplaced vip, or else one from the node with the most, if that node has more than `limit`.
-    fn take_next(&mut self, limit: usize) -> Option<(&'a Vip<'a>, usize, Imbalance)> {
+    fn take_next(&mut self, limit: usize) -> Option<(&'a Vip, usize, Imbalance)> {
         if let Some((vip, from)) = self.misplaced.pop() {
             return Some((vip, from, Imbalance::Misplaced));
         }

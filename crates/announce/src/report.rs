@@ -8,7 +8,7 @@ use ironlb_model::{
 };
 
 use crate::interface::{has_ipvs, other_addresses, report_entry, reportable_interfaces};
-use crate::vips::Vip;
+use crate::vips::VipMap;
 use crate::{BgpPlan, LocalView, Snapshot, WithholdCause};
 
 // How many owned vips, withheld vips and aggregates a report lists. The schema of the Speaker has these limits.
@@ -22,7 +22,7 @@ pub(crate) fn report(
     bgp: &BgpPlan,
     advertised: &[IpAddr],
     withheld: Vec<(IpAddr, WithholdCause)>,
-    vips: &[Vip<'_>],
+    vips: &VipMap,
 ) -> SpeakerReport {
     let mut named = named_interfaces(snapshot);
     named.extend(view.can_reach.values());
@@ -56,14 +56,14 @@ fn withheld_entry((vip, cause): (IpAddr, WithholdCause)) -> WithheldVip {
 /// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the
 /// reasons of others. `NoEndpoints` comes last in a namespace and in a turn, because many Services are scaled to zero
 /// on purpose.
-fn fit_into_report(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, WithholdCause)> {
+fn fit_into_report(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &VipMap) -> Vec<(IpAddr, WithholdCause)> {
     if withheld.len() > MAX_WITHHELD {
         withheld.sort_by_key(|(vip, cause)| (cause.reason() == Reason::NoEndpoints, *vip));
 
         let mut turns: BTreeMap<Option<&NamespaceName>, usize> = BTreeMap::new();
         let mut in_turns = Vec::with_capacity(withheld.len());
         for (vip, cause) in withheld {
-            let turn = turns.entry(namespace_of(vip, vips)).or_default();
+            let turn = turns.entry(vips.get(&vip).map(|vip| &vip.service.id.namespace)).or_default();
             *turn += 1;
             in_turns.push((*turn, (vip, cause)));
         }
@@ -73,11 +73,6 @@ fn fit_into_report(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>])
     }
     withheld.sort_unstable();
     withheld
-}
-
-fn namespace_of<'a>(address: IpAddr, vips: &[Vip<'a>]) -> Option<&'a NamespaceName> {
-    let index = vips.binary_search_by_key(&address, |vip| vip.address).ok()?;
-    Some(&vips[index].service.id.namespace)
 }
 
 fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpReport {

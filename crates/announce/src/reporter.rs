@@ -6,12 +6,13 @@ use std::net::IpAddr;
 
 use ironlb_model::NodeSet;
 
+use crate::WithholdCause;
 use crate::candidates::Candidates;
 use crate::elect::highest_scoring;
-use crate::{LocalView, WithholdCause};
 
 /// True if this node reports the vip for these nodes.
-pub(crate) fn reports_for(nodes: &NodeSet, vip: IpAddr, candidates: &Candidates<'_>, view: &LocalView) -> bool {
+pub(crate) fn reports_for(nodes: &NodeSet, vip: IpAddr, candidates: &Candidates<'_>) -> bool {
+    let view = &candidates.common.view;
     match candidates.own {
         Some(own) => nodes.contains(own) && highest_scoring(vip, nodes.iter(), candidates, |_| true) == Some(own),
         // The label excludes every node.

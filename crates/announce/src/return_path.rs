@@ -343,7 +343,8 @@ mod tests {
             is_pod_replaced: false,
             withdraw_at: None,
         };
-        let (own, vips) = (Err(crate::WithholdCause::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());
+        let (own, vips) =
+            (Err(crate::WithholdCause::BgpNotConfigured), [(ip("10.0.0.0"), route.into())].into_iter().collect());
         let plan =
             BgpPlan { own, sessions: BTreeMap::new(), refused: BTreeMap::new(), vips, policy: None, is_booting: false };
         assert_eq!(arrivals(&[], &plan, &view), [("eth0".into(), [FAR].into())].into());

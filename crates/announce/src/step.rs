@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, ExcludeLabel, InterfaceChoice, NodeName, Timestamp};
 
-use crate::decide::decide_on;
+use crate::common::Common;
+use crate::decide::{DecisionMemo, Inputs, decide_on};
 use crate::owners::Owners;
 use crate::takeover::{Takeover, possibly_answered_here};
-use crate::vips::{Vip, awaited, vips};
+use crate::vips::{VipMap, Vips, awaited};
 use crate::{Announcements, FullSnapshot, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
 
 /// The result of [`step()`]: the whole desired state of this node, which replaces that of the last round.
@@ -31,22 +32,36 @@ pub struct Step {
     pub wake_at: Option<Timestamp>,
 }
 
-/// Decides what this node announces now, and updates `memory` for the next decision.
+/// [`step()`] with empty memos.
 #[must_use]
-pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timestamp) -> Step {
-    let vips = vips(snapshot, memory);
-    memory.last_eip = vips.iter().filter_map(|vip| Some((vip.address, vip.eip.clone()?))).collect();
+pub fn full_step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timestamp) -> Step {
+    step(snapshot, &Vips::of(snapshot), view, memory, &mut DecisionMemo::default(), now)
+}
+
+/// Decides what this node announces now, and updates `memory` for the next decision. `vips` are those of the snapshot.
+#[must_use]
+pub fn step(
+    snapshot: &Snapshot,
+    vips: &Vips,
+    view: &LocalView,
+    memory: &mut Memory,
+    memo: &mut DecisionMemo,
+    now: Timestamp,
+) -> Step {
+    let vips = vips.with_deleted_eips(memory.vips.as_ref(), snapshot);
+    health::remember_reallocations(&vips, view, memory, now);
+    memory.vips = Some(vips.clone());
     remember_node_conditions(snapshot, memory, now);
     remember_exclusion(snapshot, view, memory);
     memory.data_path_changes.update(snapshot, view, now);
-    health::remember_services(&vips, view, memory, now);
     memory.boot = memory.boot.and_then(|boot| boot.advanced(snapshot, view, now));
     memory.takeover = memory.takeover.advanced(snapshot, now);
     memory.restarts.update(snapshot, view, memory.follows_another, now);
-    let probes = kube_proxy::update_waits(&vips, snapshot, view, memory, now);
+    let common = &Common::new(snapshot, view, memory, now);
+    let probes = kube_proxy::update_waits(&vips, common, view, memory, now);
     memory.follows_another = false;
 
-    let mut announcements = decide_on(&vips, snapshot, view, memory, now);
+    let mut announcements = decide_on(&Inputs { vips: &vips, snapshot, view, memory, now, common }, memo);
     announcements.report.bgp.kept = memory.restarts.kept_by_routers(&announcements.bgp, view);
     remember_routes(&announcements, memory);
     memory.sessions.clone_from(&announcements.bgp.sessions);
@@ -65,7 +80,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
         memory.takeover.ends_at(),
         owners.next_change(),
     ];
-    let targets_of_vips = vips.iter().filter_map(|vip| can_reach_target(vip.eip.as_deref()?)).collect();
+    let targets_of_vips = vips.values().filter_map(|vip| can_reach_target(vip.eip.as_deref()?)).collect();
     let wake_at = deadlines.into_iter().flatten().min();
     Step { announcements, probes, owners, exclude_label: view.exclude_label, targets_of_vips, wake_at }
 }
@@ -84,7 +99,7 @@ fn can_reach_target(eip: &Eip) -> Option<IpAddr> {
 }
 
 fn update_owners(
-    vips: &[Vip<'_>],
+    vips: &VipMap,
     decided: &Announcements,
     snapshot: &Snapshot,
     view: &LocalView,
@@ -92,10 +107,13 @@ fn update_owners(
     now: Timestamp,
 ) -> Arc<Owners> {
     let owners = if memory.takeover == Takeover::Awaited {
-        Owners::of_node(possibly_answered_here(vips, &decided.interfaces, snapshot, view), &view.node)
+        Owners::of_node(
+            possibly_answered_here(vips.values().map(Arc::as_ref), &decided.interfaces, snapshot, view),
+            &view.node,
+        )
     } else {
         let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
-        let awaited = possibly_answered_here(&awaited(snapshot, vips), &decided.interfaces, snapshot, view);
+        let awaited = possibly_answered_here(awaited(snapshot, vips).iter(), &decided.interfaces, snapshot, view);
         before.updated(vips, &awaited, view, now)
     };
     Arc::clone(memory.owners.insert(Arc::new(owners)))

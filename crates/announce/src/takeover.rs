@@ -45,13 +45,14 @@ impl Takeover {
 ///
 /// No object shows which node answers, so each node counts itself, and joins the ring of the address. A ring has at most
 /// [`Hop::MAX_NODES`], so no node counts itself on a LAN with more speakers.
-pub(crate) fn possibly_answered_here(
-    vips: &[Vip<'_>],
+pub(crate) fn possibly_answered_here<'v>(
+    vips: impl Iterator<Item = &'v Vip>,
     lans: &BTreeSet<InterfaceName>,
     snapshot: &Snapshot,
     view: &LocalView,
 ) -> Vec<IpAddr> {
-    if vips.is_empty() {
+    let mut in_layer2 = vips.filter(|vip| vip.in_layer2()).map(|vip| vip.address).peekable();
+    if in_layer2.peek().is_none() {
         return Vec::new();
     }
     let nics = lans.iter().filter_map(|name| view.interfaces.by_name.get(name));
@@ -62,7 +63,6 @@ pub(crate) fn possibly_answered_here(
     let has_ring_everywhere = without_ring.is_empty() && !with_ring.is_empty();
     let is_on_lan_with_ring =
         |vip: &IpAddr| with_ring.iter().flat_map(|nic| &nic.prefixes).any(|own| own.contains(vip));
-    let in_layer2 = vips.iter().filter(|vip| vip.in_layer2()).map(|vip| vip.address);
     in_layer2.filter(|vip| has_ring_everywhere || is_on_lan_with_ring(vip)).collect()
 }
 

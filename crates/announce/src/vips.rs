@@ -1,22 +1,29 @@
 //! Which vips exist, for which Services, and by which Eip and protocol each vip is announced.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Announcement, ConflictDetection, Eip, Holders, IpFamily, NodeName, Pools, Served, Service, is_subnet,
+    Announcement, ConflictDetection, Difference, Eip, Holders, IpFamily, Memo, NodeName, Pools, Served, Service,
+    SharedMap, ShortVec, is_subnet,
 };
 
-use crate::{Memory, Snapshot};
+use crate::Snapshot;
+use crate::common::without_vips;
+use crate::holder_index::{HolderIndex, HolderMap};
+
+/// Vips by their addresses.
+pub type VipMap = SharedMap<IpAddr, Vip>;
 
 /// An address of at least one Service that ironlb serves.
-#[derive(Debug)]
-pub struct Vip<'a> {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Vip {
     pub address: IpAddr,
     /// The Service that got the address first.
-    pub service: &'a Service,
-    pub holders: Holders<'a>,
+    pub service: Arc<Service>,
+    pub holders: Holders,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub eip: Option<Arc<Eip>>,
     /// True if the snapshot has no Eip for the address.
@@ -24,10 +31,10 @@ pub struct Vip<'a> {
     /// True if no node has announced the vip yet, and no Eip has allowed conflicts with other hosts.
     pub is_new: bool,
     /// The node that has this address itself.
-    pub node: Option<&'a NodeName>,
+    pub node: Option<NodeName>,
 }
 
-impl Vip<'_> {
+impl Vip {
     /// True if the vip is new, and none of its Services has asked for this address.
     pub(crate) fn is_new_without_request(&self) -> bool {
         self.is_new && !self.holders.served.iter().any(|Served { service, .. }| service.asks_for(self.address))
@@ -45,107 +52,123 @@ impl Vip<'_> {
     }
 }
 
-/// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is not a vip if it is
-/// hidden, if it is on a node on purpose, or if other software announces it.
-#[must_use]
-pub fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
-    group_by_address(&holders(snapshot), snapshot, memory)
+/// The vips of one snapshot. The worker lists them once, for the decision and for the rules.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Vips {
+    /// A Service that is being deleted has no vip. An address is not a vip if it is hidden, if it is on a node on
+    /// purpose, or if other software announces it.
+    pub all: VipMap,
+    /// The Services of each address, even if it is not a vip.
+    pub holders: HolderMap,
+}
+
+impl Vips {
+    /// Reads all Services, unlike [`Objects::new`](crate::Objects::new).
+    #[must_use]
+    pub fn of(snapshot: &Snapshot) -> Self {
+        VipsMemo::default().update(snapshot)
+    }
+
+    /// The vips for a decision. A vip outlives its Eip, with the settings that it had in the `last` decision.
+    pub(crate) fn with_deleted_eips(&self, last: Option<&VipMap>, snapshot: &Snapshot) -> VipMap {
+        let (mut vips, finder) = (self.all.clone(), LazyCell::new(|| Finder::new(snapshot)));
+        // Such a vip differs from the listed one in each decision.
+        for Difference { key, old, new } in last.into_iter().flat_map(|last| self.all.differences(last)) {
+            if new.is_none_or(|vip| vip.outlives_eip)
+                && let Some(last_eip) = old.and_then(|vip| vip.eip.as_ref())
+                && let Some(holders) = self.holders.get(key)
+            {
+                vips.set(key, finder.vip_of(*key, holders, Some(last_eip)).map(Arc::new));
+            }
+        }
+        vips
+    }
+}
+
+/// Lists the vips of one snapshot after another.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct VipsMemo {
+    index: HolderIndex,
+    vips: Memo<Snapshot, IpAddr, ShortVec<Served>, (), Vip>,
+}
+
+impl VipsMemo {
+    pub(crate) fn update(&mut self, snapshot: &Snapshot) -> Vips {
+        let (holders, common) = (self.index.update(snapshot), without_vips(snapshot));
+        let finder = Finder::new(&common);
+        let all = self.vips.update(&common, &holders, &SharedMap::default(), |address, holders, _| {
+            finder.vip_of(*address, holders, None)
+        });
+        Vips { all, holders }
+    }
 }
 
 /// The addresses that become vips when another load balancer hands them over, in order. They get only connection
-/// draining. `vips` is the result of [`vips`].
+/// draining.
 #[must_use]
-pub fn awaited<'a>(snapshot: &'a Snapshot, vips: &[Vip<'_>]) -> Vec<Vip<'a>> {
-    let mut holders = Vec::new();
-    for (address, service) in snapshot.foreign_addresses() {
-        if vips.binary_search_by_key(&address, |vip| vip.address).is_err() {
-            holders
-                .push((address, Served { service, endpoints: snapshot.endpoints.get(&service.id).map(Arc::as_ref) }));
-        }
-    }
-    if holders.is_empty() {
-        return Vec::new();
+pub fn awaited(snapshot: &Snapshot, vips: &VipMap) -> Vec<Vip> {
+    let mut holders: BTreeMap<IpAddr, ShortVec<Served>> = BTreeMap::new();
+    for (address, service) in snapshot.foreign_addresses().filter(|(address, _)| !vips.contains_key(address)) {
+        let endpoints = snapshot.endpoints.get(&service.id).cloned();
+        holders.entry(address).or_default().push(Served { service: Arc::clone(service), endpoints });
     }
 
-    holders.sort_by_key(|(address, _)| *address);
-    let mut awaited = group_by_address(&holders, snapshot, &Memory::default());
+    let finder = LazyCell::new(|| Finder::new(snapshot));
+    let awaited = holders.iter().filter_map(|(address, holders)| finder.vip_of(*address, holders, None));
     // The others never become vips: ironlb takes over neither a node's address nor one that no Eip can allocate.
-    awaited.retain(|one| one.node.is_none() && one.eip.as_ref().is_some_and(|eip| eip.pool.contains(one.address)));
     awaited
+        .filter(|one| one.node.is_none() && one.eip.as_ref().is_some_and(|eip| eip.pool.contains(one.address)))
+        .collect()
 }
 
-/// `holders` is sorted by address.
-fn group_by_address<'a>(holders: &[(IpAddr, Served<'a>)], snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
-    let pools = Pools::new(snapshot);
-    let nodes = nodes_by_address(snapshot);
-    let by_address = holders.chunk_by(|(one, _), (other, _)| one == other);
-    let mut vips = Vec::with_capacity(holders.len());
-    vips.extend(by_address.filter_map(|of_address| vip_of(of_address, snapshot, memory, &pools, &nodes)));
-    vips
+/// Finds the Eip and the node of an address. It reads no Service of the snapshot.
+struct Finder<'a> {
+    snapshot: &'a Snapshot,
+    pools: Pools<'a>,
+    nodes: BTreeMap<IpAddr, &'a NodeName>,
 }
 
-/// The holders of all addresses of ironlb, in the order of the addresses.
-fn holders(snapshot: &Snapshot) -> Vec<(IpAddr, Served<'_>)> {
-    let mut holders = Vec::with_capacity(snapshot.services.len());
-    for (service, endpoints) in snapshot.endpoints.beside(&snapshot.services) {
-        let endpoints = endpoints.map(Arc::as_ref);
-        holders.extend(service.vips(&snapshot.settings).map(|address| (address, Served { service, endpoints })));
+impl<'a> Finder<'a> {
+    fn new(snapshot: &'a Snapshot) -> Self {
+        let nodes = snapshot.nodes.values().flat_map(|node| node.all_addresses().map(|address| (address, &node.name)));
+        Self { snapshot, pools: Pools::new(snapshot), nodes: nodes.collect() }
     }
 
-    holders.sort_by_key(|(address, _)| *address);
-    holders
-}
-
-fn nodes_by_address(snapshot: &Snapshot) -> BTreeMap<IpAddr, &NodeName> {
-    let mut nodes = BTreeMap::new();
-    for node in snapshot.nodes.values() {
-        for address in node.all_addresses() {
-            nodes.insert(address, &node.name);
+    /// The vip for the holders of one address. `None` if no speaker should announce the address. `last_eip` counts if
+    /// the snapshot has no Eip for it.
+    fn vip_of(&self, address: IpAddr, holders: &[Served], last_eip: Option<&Arc<Eip>>) -> Option<Vip> {
+        let Self { snapshot, pools, nodes } = self;
+        // The controller writes the Services of a shared address one by one. While they differ, the address is announced.
+        if holders.iter().all(|served| served.service.past.marks(address).is_hidden) {
+            return None;
         }
-    }
-    nodes
-}
+        let holders = Holders::new(IpFamily::of(address), holders.iter().cloned().collect());
+        let Served { service, .. } = holders.served.first()?;
 
-/// The vip for the holders of one address. `None` if no speaker should announce the address.
-fn vip_of<'a>(
-    holders: &[(IpAddr, Served<'a>)],
-    snapshot: &Snapshot,
-    memory: &Memory,
-    pools: &Pools<'_>,
-    nodes: &BTreeMap<IpAddr, &'a NodeName>,
-) -> Option<Vip<'a>> {
-    let (address, _) = *holders.first()?;
-    // The controller writes the Services of a shared address one by one. While they differ, the address is announced.
-    if holders.iter().all(|(_, served)| served.service.past.marks(address).is_hidden) {
-        return None;
-    }
-    let holders = Holders::new(IpFamily::of(address), holders.iter().map(|(_, served)| *served).collect());
-    let Served { service, .. } = *holders.served.first()?;
+        let current_eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
+        let known_eip = current_eip.or(last_eip).cloned();
+        if is_announced_otherwise(address, &holders.served, known_eip.as_deref(), snapshot) {
+            return None;
+        }
 
-    // A vip outlives its Eip, with the last settings that this speaker has seen.
-    let current_eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
-    let known_eip = current_eip.or_else(|| memory.last_eip.get(&address)).cloned();
-    if is_announced_otherwise(address, &holders.served, known_eip.as_deref(), snapshot) {
-        return None;
+        // The deletion of an Eip must not take an address from another host.
+        let is_enforced = known_eip.as_deref().is_none_or(|eip| eip.conflict_detection == ConflictDetection::Enforce);
+        let is_new = is_enforced
+            && holders.served.iter().all(|Served { service, .. }| service.past.marks(address).is_unannounced);
+        Some(Vip {
+            address,
+            service: Arc::clone(service),
+            eip: known_eip.or_else(|| reconstruct_deleted_eip(snapshot, service, address, is_new).map(Arc::new)),
+            outlives_eip: current_eip.is_none(),
+            is_new,
+            node: nodes.get(&address).copied().cloned(),
+            holders,
+        })
     }
-
-    // The deletion of an Eip must not take an address from another host.
-    let is_enforced = known_eip.as_deref().is_none_or(|eip| eip.conflict_detection == ConflictDetection::Enforce);
-    let is_new =
-        is_enforced && holders.served.iter().all(|Served { service, .. }| service.past.marks(address).is_unannounced);
-    Some(Vip {
-        address,
-        service,
-        eip: known_eip.or_else(|| reconstruct_deleted_eip(snapshot, service, address, is_new).map(Arc::new)),
-        outlives_eip: current_eip.is_none(),
-        is_new,
-        node: nodes.get(&address).copied(),
-        holders,
-    })
 }
 
 /// True if the kernel of a node answers for the address on purpose, or if other software announces it.
-fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&Eip>, snapshot: &Snapshot) -> bool {
+fn is_announced_otherwise(address: IpAddr, served: &[Served], eip: Option<&Eip>, snapshot: &Snapshot) -> bool {
     let was_on_node = served.iter().any(|Served { service, .. }| service.past.trusted.was_on_node);
     if snapshot.node_with(address, eip, was_on_node).is_some() {
         return true;
@@ -209,7 +232,7 @@ mod tests {
             let mut site = site(1, 1);
             edit_service(&mut site, "s0", ironlb_testkit::mark_unannounced);
             edit_eip(&mut site, |eip| eip.conflict_detection = detection);
-            assert_eq!(vips(&site, &Memory::default())[0].is_new, is_new, "{detection:?}");
+            assert_eq!(Vips::of(&site).all[&vip(0)].is_new, is_new, "{detection:?}");
         }
     }
 
@@ -217,15 +240,15 @@ mod tests {
     fn address_that_the_eip_allows_on_a_node_is_a_vip_only_while_no_node_has_it() {
         let mut site = site(2, 1);
         edit_eip(&mut site, |eip| eip.node_addresses = [vip(0)].into());
-        assert_eq!(vips(&site, &Memory::default()).len(), 1);
+        assert_eq!(Vips::of(&site).all.len(), 1);
 
         let report = ironlb_model::SpeakerSummary { other_addresses: vec![vip(0)], ..Default::default() };
         site.speakers.insert(crate::site::node_name(1), Arc::new(report));
-        assert!(vips(&site, &Memory::default()).is_empty());
+        assert!(Vips::of(&site).all.is_empty());
 
         // Without the setting, a report stops no address.
         edit_eip(&mut site, |eip| eip.node_addresses.clear());
-        assert_eq!(vips(&site, &Memory::default())[0].node, None);
+        assert_eq!(Vips::of(&site).all[&vip(0)].node, None);
 
         // But the node keeps an address that it had on purpose, also without any Eip.
         edit_service(&mut site, "s0", |service| {
@@ -241,10 +264,10 @@ mod tests {
             *service = service.clone().trimmed().unwrap();
         });
         site.eips.clear();
-        assert!(vips(&site, &Memory::default()).is_empty());
+        assert!(Vips::of(&site).all.is_empty());
 
         site.speakers.clear();
-        assert_eq!(vips(&site, &Memory::default()).len(), 1);
+        assert_eq!(Vips::of(&site).all.len(), 1);
     }
 
     /// A comparison of all pairs would need 2,000 million steps.
@@ -257,10 +280,13 @@ mod tests {
             ports: [ironlb_model::Port { transport: ironlb_model::Transport::Tcp, number }].into(),
             ..template.clone()
         };
-        let services: Vec<Service> = (1..65_000).map(|n| with_port(n, n)).chain([with_port(65_000, 7)]).collect();
+        let services = (1..65_000).map(|n| with_port(n, n)).chain([with_port(65_000, 7)]);
+        let services: Vec<Arc<Service>> = services.map(Arc::new).collect();
 
-        let Holders { served, clashes, .. } =
-            Holders::new(IpFamily::V4, services.iter().map(|service| Served { service, endpoints: None }).collect());
+        let Holders { served, clashes, .. } = Holders::new(
+            IpFamily::V4,
+            services.iter().cloned().map(|service| Served { service, endpoints: None }).collect(),
+        );
 
         let [(service, older, _)] = clashes.as_slice() else { panic!("{clashes:?}") };
         assert_eq!(served.len(), 64_999);

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ironlb_model::well_known::annotation::DRAIN;
 use ironlb_model::{
-    Eip, ExcludeLabel, Holders, IpFamily, Nic, NicChoice, Node, NodeIndex, Pools, ReducedEndpoints, Role, Served,
-    Service, Snapshot, SpeakerReport, TrafficPolicy,
+    Eip, ExcludeLabel, Holders, IpFamily, Nic, NicChoice, Node, NodeIndex, Pools, Role, Served, Service, Snapshot,
+    SpeakerReport, TrafficPolicy,
 };
 
 use crate::failed_nodes::failure_of;
@@ -54,7 +55,7 @@ pub(crate) fn handovers(
     owner: &SpeakerReport,
     exclude_label: ExcludeLabel,
 ) -> BTreeMap<Handover, Vec<IpAddr>> {
-    let mut services: BTreeMap<IpAddr, Vec<&Service>> = BTreeMap::new();
+    let mut services: BTreeMap<IpAddr, Vec<&Arc<Service>>> = BTreeMap::new();
     for service in snapshot.services.values() {
         for address in service.vips(&snapshot.settings) {
             services.entry(address).or_default().push(service);
@@ -85,12 +86,10 @@ struct OwnedVip<'a> {
 }
 
 impl OwnedVip<'_> {
-    fn handover(&self, services: &[&Service]) -> Handover {
-        let endpoints_of = |one: &Service| self.snapshot.endpoints.get(&one.id).cloned().map(ReducedEndpoints::Nodes);
-        let all: Vec<_> = services.iter().map(|one| (*one, endpoints_of(one))).collect();
+    fn handover(&self, services: &[&Arc<Service>]) -> Handover {
+        let served = services.iter().map(|one| Served::unreduced(one, &self.snapshot.endpoints));
         let are_pods_unknown =
-            all.iter().any(|(one, endpoints)| one.traffic_policy == TrafficPolicy::Local && endpoints.is_none());
-        let served = all.iter().map(|(one, endpoints)| Served { service: one, endpoints: endpoints.as_ref() });
+            served.clone().any(|one| one.service.traffic_policy == TrafficPolicy::Local && one.endpoints.is_none());
         let holders = Holders::new(IpFamily::of(self.address), served.collect());
         let index = NodeIndex::new(self.snapshot.nodes.keys());
         // A later Service never holds a shared vip on a drained node.

@@ -178,7 +178,7 @@ pub(crate) fn rank(node: &Node) -> NodeRank {
 /// The nodes that the endpoints of the holders keep from announcing a vip of `service`.
 pub(crate) fn endpoint_obstacles<'a>(
     snapshot: &'a Snapshot,
-    holders: &Holders<'_>,
+    holders: &Holders,
     service: &Service,
     is_able: impl Fn(&Node) -> bool,
 ) -> BTreeMap<&'a NodeName, Obstacle> {

@@ -28,6 +28,7 @@ mod installation;
 mod issue;
 mod labels;
 mod mac;
+mod memo;
 mod names;
 mod node;
 mod other_load_balancer;
@@ -77,6 +78,7 @@ pub use installation::{Controller, Leader, Missing, Part, PodState, ServiceDetai
 pub use issue::{Issue, IssueReason, ObjectRef};
 pub use labels::Labels;
 pub use mac::MacAddr;
+pub use memo::{MapPair, Memo};
 pub use names::{EipName, InterfaceName, NamespaceName, NodeName, ServiceId};
 pub use node::{DrainCause, Namespace, Node};
 pub use other_load_balancer::{OtherLoadBalancer, Product};
@@ -96,7 +98,6 @@ pub use service::endpoints::{Endpoint, Endpoints, PodAddress, PodKey, SliceTarge
 pub use service::past::{Past, Trusted, requested_eip_message};
 pub use service::record::{Allocated, Record};
 pub use service::reduced::{ReducedEndpoints, ReducedMap};
-pub use service::reducer::Reducer;
 pub use service::request::{Request, RequestDetails, RequestSource};
 pub use service::route_restrictions::{Marks, Restrictions};
 pub use service::{

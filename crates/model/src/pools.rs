@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::address::{predecessor, successor};
 use crate::well_known::condition::ACCEPTED;
-use crate::{AddressRange, ConditionStatus, Eip, Reason, ServiceId, Snapshot};
+use crate::{AddressRange, ConditionStatus, Eip, EipStatus, Reason, ResourceVersion, ServiceId, Snapshot};
 
 /// An Eip, as an index into [`Pools`]. The Eip with the lower index comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,6 +116,17 @@ impl<'a> Pools<'a> {
             }
         }
         Some(first)
+    }
+
+    /// The Eips without the parts of their statuses that change neither their order nor [`Pools::eip_of`].
+    pub fn trimmed_eips(&self) -> impl Iterator<Item = Eip> {
+        self.eips.iter().map(|eip| {
+            let mut trimmed = Eip { version: ResourceVersion(0), ..Eip::clone(eip) };
+            let EipStatus { mut used, mut conditions, .. } = std::mem::take(&mut trimmed.status);
+            used.retain(|address, _| !self.overlaps.is_empty() || self.spanning(*address).is_none());
+            conditions.retain(|one| [ACCEPTED, Reason::EipOverlap.name()].contains(&one.kind.as_str()));
+            Eip { status: EipStatus { used, conditions, ..EipStatus::default() }, ..trimmed }
+        })
     }
 
     /// Rules 2 and 3 of [`Pools::eip_of`].

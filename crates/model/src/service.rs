@@ -5,7 +5,6 @@ mod example;
 pub(crate) mod past;
 pub(crate) mod record;
 pub(crate) mod reduced;
-pub(crate) mod reducer;
 pub(crate) mod request;
 pub(crate) mod route_restrictions;
 

@@ -37,6 +37,17 @@ pub struct Difference<'a, K, V> {
 }
 
 impl<K, V> SharedMap<K, V> {
+    /// The keys must ascend.
+    pub(crate) fn from_sorted(entries: impl Iterator<Item = (K, Arc<V>)>) -> Self {
+        let (mut entries, mut chunks) = (entries.peekable(), Vec::new());
+        while entries.peek().is_some() {
+            let mut chunk = Vec::with_capacity(CHUNK);
+            chunk.extend(entries.by_ref().take(CHUNK));
+            chunks.push(Arc::new(chunk));
+        }
+        Self { chunks: Arc::new(chunks) }
+    }
+
     /// The number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -245,9 +256,7 @@ impl<K: Ord, V> FromIterator<(K, Arc<V>)> for SharedMap<K, V> {
 
 impl<K, V> From<BTreeMap<K, Arc<V>>> for SharedMap<K, V> {
     fn from(map: BTreeMap<K, Arc<V>>) -> Self {
-        let count = map.len().div_ceil(CHUNK);
-        let mut entries = map.into_iter();
-        Self { chunks: Arc::new((0..count).map(|_| Arc::new(entries.by_ref().take(CHUNK).collect())).collect()) }
+        Self::from_sorted(map.into_iter())
     }
 }
 

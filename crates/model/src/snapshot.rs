@@ -153,12 +153,12 @@ impl<R: Reported, E> Snapshot<R, E> {
     /// The addresses in the statuses of selected Services that ironlb has not assigned, each with its Service.
     ///
     /// The condition decides, and not the record, because a tenant can edit annotations but not the status.
-    pub fn foreign_addresses(&self) -> impl Iterator<Item = (IpAddr, &Service)> {
+    pub fn foreign_addresses(&self) -> impl Iterator<Item = (IpAddr, &Arc<Service>)> {
         let waiting = self
             .services
             .values()
             .filter(|one| !one.past.trusted.was_assigned && !one.deleting && self.settings.serves(one));
-        waiting.flat_map(|service| service.addresses().map(move |address| (address, service.as_ref())))
+        waiting.flat_map(|service| service.addresses().map(move |address| (address, service)))
     }
 
     /// The routers in `spec.gateways` of the Eips that use Layer 2.

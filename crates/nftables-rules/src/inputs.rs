@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_announce::{Memory, Snapshot, Vip, vips};
+use ironlb_announce::{Snapshot, Vip, Vips};
 use ironlb_model::{
     BlockedPath, Interface, InterfaceName, Interfaces, IpFamily, LostHellos, Neighbor, NodeName, Peering, Prefix,
-    ReportedInterface, RoutingNumbers, ServiceMap, SpeakerReport, Timestamp, is_link_local, is_subnet,
+    ReportedInterface, RoutingNumbers, ServiceMap, SpeakerReport, SpeakerSummary, Timestamp, is_link_local, is_subnet,
 };
 
 use crate::{LostAddresses, NodeProbes, OwnStep, Placement};
@@ -69,6 +69,8 @@ impl From<&SpeakerReport> for OwnReport {
 pub struct RuleInputs<'a> {
     /// See [`Objects::reduced`](ironlb_announce::Objects::reduced). Only pod failover also gets the complete pods.
     pub snapshot: &'a Snapshot,
+    /// Those of `snapshot`.
+    pub vips: &'a Vips,
     pub placements: &'a ServiceMap<Placement>,
     /// False if the snapshot may be out of date.
     pub is_current: bool,
@@ -93,7 +95,12 @@ pub struct RuleInputs<'a> {
     pub draining: ConnectionDraining,
 }
 
-impl RuleInputs<'_> {
+impl<'a> RuleInputs<'a> {
+    pub(crate) fn reports_of_others(&self) -> impl Iterator<Item = &'a SpeakerSummary> + use<'a> {
+        let Self { snapshot, report: own, .. } = *self;
+        snapshot.speakers.values().map(AsRef::as_ref).filter(|report| report.node != own.node)
+    }
+
     pub(crate) fn waits_for_openelb(&self) -> bool {
         !self.snapshot.openelb.is_empty()
     }
@@ -112,18 +119,14 @@ impl RuleInputs<'_> {
     }
 
     /// The vips for pod failover and for the checks of paths.
-    pub(crate) fn vips_with_rules(&self) -> Vec<Vip<'_>> {
-        if self.waits_for_openelb() {
-            Vec::new()
-        } else {
-            self.without_those_of_other_hosts(vips(self.snapshot, &Memory::default()))
-        }
+    pub(crate) fn vips_with_rules(&self) -> Vec<&'a Vip> {
+        if self.waits_for_openelb() { Vec::new() } else { self.vips_of_cluster() }
     }
 
-    /// A vip may belong to another host if it is in conflict, in no Eip, or the address of a node.
-    pub(crate) fn without_those_of_other_hosts<'v>(&self, mut vips: Vec<Vip<'v>>) -> Vec<Vip<'v>> {
-        vips.retain(|vip| vip.node.is_none() && !self.step.of_other_hosts.contains(&vip.address));
-        vips
+    /// Leaves out the vips that may belong to another host: those in conflict, in no Eip, or on a node.
+    pub(crate) fn vips_of_cluster(&self) -> Vec<&'a Vip> {
+        let all = self.vips.all.values().map(AsRef::as_ref);
+        all.filter(|vip| vip.node.is_none() && !self.step.of_other_hosts.contains(&vip.address)).collect()
     }
 
     /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::Snapshot;
+use ironlb_announce::{Snapshot, Vips};
 use ironlb_model::{
     BlockedPath, EndpointsMap, HostFrame, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Outage, PathProbe,
     ProbeTag, RoutingNumbers, Timestamp,
@@ -36,6 +36,8 @@ pub struct ProxySettings {
 pub struct RuleDecision {
     /// See [`Objects::reduced`](ironlb_announce::Objects::reduced).
     pub snapshot: Arc<Snapshot>,
+    /// Those of `snapshot`.
+    pub vips: Vips,
     pub interfaces: Arc<Interfaces>,
     /// False if the snapshot may be out of date.
     pub is_current: bool,

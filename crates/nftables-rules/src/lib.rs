@@ -30,8 +30,8 @@ pub use io::{Accepted, Facts, Frame, Input, Output, ProxySettings, RuleDecision,
 pub use machine::{CHECK_INTERVAL, RulesMachine};
 pub use missing::MissingRules;
 pub use own_step::OwnStep;
-pub use placement::Placement;
-pub use plan::RulePlan;
+pub use placement::{Placement, PlacementMemo};
+pub use plan::{PlanMemo, RulePlan};
 pub use pod_failover::{ChosenPods, DeadNodes, ObservedPods, PodRules};
 
 /// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{InterfaceName, IpFamily, MacAddr, ProbeTag, Reducer, ServiceMap, Timestamp};
+use ironlb_model::{InterfaceName, IpFamily, MacAddr, ProbeTag, ServiceMap, Timestamp};
 
 use crate::draining::Moves;
 use crate::io::{Accepted, Facts, Frame, Input, Output, RuleDecision, RuleSettings, Sockets, Status};
@@ -14,7 +14,7 @@ use crate::node_macs::NodeMacs;
 use crate::pod_failover::{DueProbes, StartedProbes};
 use crate::{
     ChosenPods, ConnectionDraining, DeadNodes, LostAddresses, NodeProbes, ObservedPods, PathChecks, Placement,
-    PodRules, ProxyMode, RuleInputs, RulePlan,
+    PlacementMemo, PlanMemo, PodRules, ProxyMode, RuleInputs, RulePlan,
 };
 
 /// How often the counters are read, and the sysctls and the mode of kube-proxy while they are unknown. Chosen: after a
@@ -69,7 +69,8 @@ pub struct RulesMachine {
     settings: RuleSettings,
     facts: Facts,
     planned: Option<Planned>,
-    placements: Reducer<Placement>,
+    placements: PlacementMemo,
+    memo: PlanMemo,
     pub(crate) dead_nodes: DeadNodes,
     observed_pods: ObservedPods,
     chosen_pods: ChosenPods,
@@ -99,7 +100,8 @@ impl RulesMachine {
             settings,
             facts: Facts::default(),
             planned: None,
-            placements: Reducer::default(),
+            placements: PlacementMemo::default(),
+            memo: PlanMemo::default(),
             dead_nodes: DeadNodes::default(),
             observed_pods: ObservedPods::default(),
             chosen_pods: ChosenPods::default(),
@@ -353,10 +355,11 @@ impl RulesMachine {
     /// Does nothing while this speaker does not announce.
     fn load_if_changed(&mut self, now: Timestamp) {
         let Facts { decision: Some(decision), pods, proxy, proxy_change, boot_time } = &self.facts else { return };
-        let placements = self.placements.update(&decision.snapshot.services, pods, Placement::of);
+        let placements = Placement::of_all(&decision.snapshot.services, pods, &mut self.placements);
         self.lost_addresses.update(decision, now);
         let inputs = RuleInputs {
             snapshot: &decision.snapshot,
+            vips: &decision.vips,
             placements: &placements,
             is_current: decision.is_current,
             last_contact: decision.last_contact,
@@ -377,18 +380,14 @@ impl RulesMachine {
 
         // Pods change all day, and most of these changes must not cost a pass over all Services.
         let unchanged = self.planned.take().filter(|last| last.decision == *decision && last.placements == placements);
-        if unchanged.is_some() {
-            self.dead_nodes.update_pods(&inputs, pods, now);
-        } else {
-            self.dead_nodes.update(&inputs, pods, now);
-        }
+        self.dead_nodes.update(&inputs, pods, now);
         let mut pod_rules = PodRules::new(&inputs, pods, &self.dead_nodes);
         self.chosen_pods.add_removed(&inputs, pods, &mut pod_rules, now);
 
         if unchanged.is_none_or(|last| last.pod_rules != pod_rules) {
             self.path_checks.update(&inputs, &decision.move_requests);
             self.status.blocked_paths = self.path_checks.blocked();
-            let mut plan = inputs.plan();
+            let mut plan = inputs.plan(&mut self.memo);
             pod_rules.add_to(&mut plan.rules);
             self.observed_pods.spare_others(&mut plan.rules, now);
             self.moves.update(&inputs, &plan, now);

@@ -16,8 +16,8 @@ pub struct OwnStep {
     pub(crate) owners: Arc<Owners>,
     /// The vips that this node should own in Layer 2. Sorted.
     pub(crate) elected: Vec<IpAddr>,
-    /// The vips that this node may get by a failover in Layer 2. Sorted.
-    standing_by: Vec<IpAddr>,
+    /// The vips that this node announces, or may get by a failover in Layer 2.
+    pub(crate) announceable: Arc<BTreeSet<IpAddr>>,
     /// The vips that this node advertises by BGP. Sorted.
     pub(crate) routed: Vec<IpAddr>,
     /// The vips that may belong to another host, because they are in conflict or in no Eip.
@@ -49,7 +49,7 @@ impl From<&Step> for OwnStep {
         Self {
             owners: Arc::clone(&step.owners),
             elected: layer2.keys().copied().collect(),
-            standing_by,
+            announceable: Arc::new(layer2.keys().chain(bgp.vips.keys()).copied().chain(standing_by).collect()),
             routed: bgp.vips.keys().copied().collect(),
             of_other_hosts,
             interfaces: interfaces.iter().chain(arrivals.keys()).cloned().collect(),
@@ -58,12 +58,5 @@ impl From<&Step> for OwnStep {
             return_paths: gateways.paths.clone(),
             exclude_label: step.exclude_label,
         }
-    }
-}
-
-impl OwnStep {
-    /// True if this node announces the vip, or may get it by a failover.
-    pub(crate) fn may_announce(&self, vip: IpAddr) -> bool {
-        [&self.routed, &self.elected, &self.standing_by].iter().any(|vips| vips.binary_search(&vip).is_ok())
     }
 }

@@ -4,15 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::ptr;
 
-use ironlb_announce::{Memory, Vip, awaited, other_proxy, vips};
+use ironlb_announce::{Vip, awaited, other_proxy};
 use ironlb_model::{
-    AddressRange, Closed, Interface, InterfaceName, IpFamily, Pool, Prefix, Rejected, Replies, Rules, Served, Service,
-    is_link_local,
+    AddressRange, Closed, Hop, Interface, InterfaceName, IpFamily, Memo, Pool, Prefix, Rejected, Replies, Rules,
+    Served, is_link_local,
 };
 
-use crate::draining::Rings;
+use crate::draining::{AllCarriers, Carriers, Rings, VipHops};
 use crate::{ConnectionDraining, MAX_ELEMENTS, ProxyMode, RuleInputs};
 
 /// All nftables rules that this node should have.
@@ -32,6 +31,12 @@ pub struct RulePlan {
     pub other_proxy: Option<&'static str>,
 }
 
+/// The hops of each vip in the last plan, by family. An empty one changes no plan.
+#[derive(Debug, Default)]
+pub struct PlanMemo(BTreeMap<IpFamily, HopMemo>);
+
+type HopMemo = Memo<Rings, IpAddr, Vip, Carriers, VipHops>;
+
 impl RulePlan {
     /// The IPv6 vips for which the table `reject` drops a Router Advertisement, if the kernel has this table in the
     /// `accepted` families.
@@ -40,6 +45,15 @@ impl RulePlan {
         let Some(rules) = self.rules.get(&IpFamily::V6) else { return BTreeSet::new() };
         let drops = rules.rejected.as_ref().is_some_and(|rejected| rejected.drops_returned);
         if drops && accepted.contains(&IpFamily::V6) { rules.vips.iter().copied().collect() } else { BTreeSet::new() }
+    }
+
+    /// Records what the rings of a vip need, and adds its hops to `hops`.
+    fn add_rings(&mut self, vip: IpAddr, found: &VipHops, hops: &mut Vec<(IpAddr, Hop)>) {
+        hops.extend(found.hops.iter().map(|hop| (vip, *hop)));
+        self.probed.extend(found.probed.iter().cloned());
+        if found.has_too_many_nodes {
+            self.too_many_nodes.get_or_insert(vip);
+        }
     }
 
     pub(crate) fn families_with(&self, test: fn(&Rules) -> bool) -> BTreeSet<IpFamily> {
@@ -51,27 +65,35 @@ impl RuleInputs<'_> {
     /// Computes the rules, except those of pod failover. This reads all Services, so do not call it
     /// in the thread that sends hellos.
     #[must_use]
-    pub fn plan(&self) -> RulePlan {
-        let vips = vips(self.snapshot, &Memory::default());
-        let awaited = awaited(self.snapshot, &vips);
-        let vips = self.without_those_of_other_hosts(vips);
+    pub fn plan(&self, PlanMemo(memos): &mut PlanMemo) -> RulePlan {
+        let (vips, awaited) = (self.vips_of_cluster(), awaited(self.snapshot, &self.vips.all));
+        let awaited: Vec<&Vip> = awaited.iter().collect();
+        let carriers = AllCarriers::new(self);
         let mut plan = RulePlan { other_proxy: self.proxy_blocking_handover(), ..RulePlan::default() };
 
         for family in IpFamily::ALL {
             let (vips, awaited) = (of_family(&vips, family), of_family(&awaited, family));
             if vips.is_empty() && awaited.is_empty() {
+                memos.remove(&family);
                 continue;
             }
-            let mut rules = self.rules_for_vips(vips, family, &mut plan);
+            let mut rules = self.rules_for_vips(vips, family, &carriers, memos.entry(family).or_default(), &mut plan);
             if !awaited.is_empty() {
-                self.add_awaited(&mut rules, awaited, family, &mut plan);
+                self.add_awaited(&mut rules, awaited, family, &carriers, &mut plan);
             }
             plan.rules.insert(family, if self.waits_for_openelb() { only_forwarding(rules) } else { rules });
         }
         plan
     }
 
-    fn rules_for_vips(&self, vips: &[Vip<'_>], family: IpFamily, plan: &mut RulePlan) -> Rules {
+    fn rules_for_vips(
+        &self,
+        vips: &[&Vip],
+        family: IpFamily,
+        carriers: &AllCarriers<'_>,
+        memo: &mut HopMemo,
+        plan: &mut RulePlan,
+    ) -> Rules {
         let mut external = self.external_interfaces();
         for nic in self.interfaces.by_name.values() {
             if self.lost_addresses.keeps_rules(&self.report.node, nic) && !external.contains(&nic) {
@@ -84,12 +106,23 @@ impl RuleInputs<'_> {
 
         let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();
         let rings = forwards.then(|| Rings::new(self, &external, family));
+        let hops = rings.as_ref().map(|rings| {
+            let details = carriers.of(vips.iter().copied()).map(|(vip, carriers)| (vip.address, carriers));
+            let all = memo.update_with_listed(rings, &self.vips.all, details, |_, vip, carriers| {
+                Some(rings.hops_of(vip, carriers?))
+            });
+            let mut hops = Vec::with_capacity(vips.len());
+            all.iter().for_each(|(vip, found)| plan.add_rings(*vip, found, &mut hops));
+            hops
+        });
+        let is_retried = |vip: &&&Vip| carriers.placements.of(vip).any(|placement| placement.retried.contains(&family));
+        let retried = vips.iter().filter(is_retried).map(|vip| vip.address);
         Rules {
             interfaces: external.iter().map(|nic| nic.index).collect(),
             sources: allowed_sources(vips),
-            hops: rings.as_ref().map(|rings| rings.plan_hops(vips, plan)),
+            hops,
             neighbors: rings.iter().flat_map(Rings::addresses).collect(),
-            retried: (self.proxy == ProxyMode::Netfilter).then(|| self.retried_vips(vips, family)),
+            retried: (self.proxy == ProxyMode::Netfilter).then(|| retried.collect()),
             echo_address: first_address(&external, family),
             rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
             // Also with an old snapshot, because an outage of the API server must not open a Service.
@@ -101,14 +134,23 @@ impl RuleInputs<'_> {
     }
 
     /// The rings must be complete before the hand-over, because the first answer or route of ironlb moves connections.
-    fn add_awaited(&self, rules: &mut Rules, awaited: &[Vip<'_>], family: IpFamily, plan: &mut RulePlan) {
+    fn add_awaited(
+        &self,
+        rules: &mut Rules,
+        awaited: &[&Vip],
+        family: IpFamily,
+        carriers: &AllCarriers<'_>,
+        plan: &mut RulePlan,
+    ) {
         let external = self.interfaces_before_hand_over();
         rules.awaited = awaited.iter().map(|one| one.address).collect();
         rules.awaited_interfaces = external.iter().map(|nic| nic.index).collect();
         rules.sources.extend(allowed_sources(awaited));
         if let Some(hops) = &mut rules.hops {
             let rings = Rings::new(self, &external, family);
-            hops.extend(rings.plan_hops(awaited, plan));
+            for (one, carriers) in carriers.of(awaited.iter().copied()) {
+                plan.add_rings(one.address, &rings.hops_of(one, &carriers), hops);
+            }
             rules.neighbors.extend(rings.addresses());
         }
 
@@ -131,21 +173,6 @@ impl RuleInputs<'_> {
         let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
         let owns_vips = !self.step.elected.is_empty();
         if drains && is_cordoned && owns_vips { other_proxy(self.interfaces) } else { None }
-    }
-
-    fn retried_vips(&self, vips: &[Vip<'_>], family: IpFamily) -> Vec<IpAddr> {
-        // `vips` borrows its Services from this snapshot, so pointers can be compared. A lookup by name for each vip
-        // would take about a quarter of the time of a plan.
-        let mut retried: Vec<*const Service> = Vec::new();
-        for (service, placement) in self.placements.beside(&self.snapshot.services) {
-            if placement.is_some_and(|placement| placement.retried.contains(&family)) {
-                retried.push(service);
-            }
-        }
-        retried.sort_unstable();
-
-        let is_retried = |served: &Served<'_>| retried.binary_search(&ptr::from_ref(served.service)).is_ok();
-        vips.iter().filter(|vip| vip.holders.served.iter().any(is_retried)).map(|vip| vip.address).collect()
     }
 
     fn replies(&self, family: IpFamily) -> Option<Replies> {
@@ -203,7 +230,7 @@ impl RuleInputs<'_> {
 }
 
 /// `vips` is sorted, so the IPv4 addresses come first.
-fn of_family<'s, 'v>(vips: &'s [Vip<'v>], family: IpFamily) -> &'s [Vip<'v>] {
+fn of_family<'s, 'v>(vips: &'s [&'v Vip], family: IpFamily) -> &'s [&'v Vip] {
     let (ipv4, ipv6) = vips.split_at(vips.partition_point(|vip| vip.address.is_ipv4()));
     family.choose(ipv4, ipv6)
 }
@@ -221,7 +248,7 @@ fn first_address(nics: &[&Interface], family: IpFamily) -> Option<IpAddr> {
 }
 
 /// `None` if no Service refuses clients on these vips.
-fn closed_ports(vips: &[Vip<'_>]) -> Option<Closed> {
+fn closed_ports(vips: &[&Vip]) -> Option<Closed> {
     let mut closed = Closed::default();
     for vip in vips {
         let services = vip.holders.served.iter().map(|Served { service, .. }| service);
@@ -239,7 +266,7 @@ fn closed_ports(vips: &[Vip<'_>]) -> Option<Closed> {
 }
 
 /// A shared vip is visible to each source that one of its Services allows.
-fn allowed_sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
+fn allowed_sources(vips: &[&Vip]) -> BTreeMap<IpAddr, Vec<Prefix>> {
     let mut sources = BTreeMap::new();
     let mut room = MAX_ELEMENTS;
     for vip in vips {

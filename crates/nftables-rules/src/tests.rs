@@ -1,5 +1,6 @@
 mod awaited;
 mod closed;
+mod memos;
 mod pod_failover;
 mod reduced;
 
@@ -7,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{FullSnapshot, LocalView, Memory, Objects, Snapshot, Step, step};
+use ironlb_announce::{FullSnapshot, LocalView, Memory, Objects, ObjectsMemo, Snapshot, Step, Vips, full_step};
 use ironlb_model::{
     AddressRange, Announcement, Asn, BgpConf, BgpPeer, BlockedPath, InterfaceName, IpFamily, LocalBgpConfig, Neighbor,
-    NodeFaults, NodeName, Peering, Pool, Port, Prefix, Reducer, Rejected, RoutingNumbers, Rules, Service, ServiceId,
-    ServiceMap, Timestamp, TrafficPolicy, Transport,
+    NodeFaults, NodeName, Peering, Pool, Port, Prefix, Rejected, RoutingNumbers, Rules, Service, ServiceId, ServiceMap,
+    Timestamp, TrafficPolicy, Transport,
 };
 use ironlb_testkit::ServiceWith;
 use ironlb_testkit::site::{
@@ -35,6 +36,7 @@ struct Node0 {
 #[derive(PartialEq)]
 struct Decided {
     snapshot: Arc<Snapshot>,
+    vips: Vips,
     placements: ServiceMap<Placement>,
     step: OwnStep,
     report: OwnReport,
@@ -105,28 +107,31 @@ impl Node0 {
     }
 
     fn step(&self) -> Step {
-        step(&self.site.unreduced(), &self.view, &mut Memory::default(), Timestamp::ZERO)
+        full_step(&self.site.unreduced(), &self.view, &mut Memory::default(), Timestamp::ZERO)
     }
 
     fn decide(&self) -> Decided {
         let step = self.step();
+        let Objects { reduced, vips, .. } = Objects::new(&self.site, &self.view.node, &mut ObjectsMemo::default());
         Decided {
-            snapshot: Objects::new(&self.site, &self.view.node, &mut Reducer::default()).reduced,
-            placements: Reducer::default().update(&self.site.services, &self.site.endpoints, Placement::of),
+            snapshot: reduced,
+            vips,
+            placements: Placement::of_all(&self.site.services, &self.site.endpoints, &mut PlacementMemo::default()),
             report: (&step.announcements.report).into(),
             step: (&step).into(),
         }
     }
 
     fn plan(&self) -> RulePlan {
-        self.inputs(&self.decide()).plan()
+        self.inputs(&self.decide()).plan(&mut PlanMemo::default())
     }
 
-    fn inputs<'a>(&'a self, Decided { snapshot, placements, step, report }: &'a Decided) -> RuleInputs<'a> {
+    fn inputs<'a>(&'a self, Decided { snapshot, vips, placements, step, report }: &'a Decided) -> RuleInputs<'a> {
         let Self { ref view, is_current, proxy, ref probes, ref lost_addresses, .. } = *self;
         let interfaces = &view.interfaces;
         RuleInputs {
             snapshot,
+            vips,
             placements,
             is_current,
             last_contact: None,
@@ -272,7 +277,8 @@ fn a_bgp_ring_has_the_nodes_of_the_subnet_that_forward() {
 #[test]
 fn draining_can_be_turned_off_alone() {
     let node = Node0::bgp(3);
-    let plan = RuleInputs { draining: ConnectionDraining::Never, ..node.inputs(&node.decide()) }.plan();
+    let plan = RuleInputs { draining: ConnectionDraining::Never, ..node.inputs(&node.decide()) }
+        .plan(&mut PlanMemo::default());
     assert_eq!(plan.rules[&IpFamily::V4], Rules { hops: None, neighbors: [].into(), ..node.rules() });
     assert_eq!(plan.probed, BTreeSet::new());
 }
@@ -532,8 +538,12 @@ fn an_owner_whose_kubelet_and_kube_proxy_have_stopped_hands_over_to_a_healthy_no
         change(&mut node);
         let mut memory = Memory { not_ready_since: [(node_name(0), Timestamp::ZERO)].into(), ..Memory::default() };
 
-        let decided =
-            step(&node.site.unreduced(), &node.view, &mut memory, Timestamp::from_millis(seconds_not_ready * 1000));
+        let decided = full_step(
+            &node.site.unreduced(),
+            &node.view,
+            &mut memory,
+            Timestamp::from_millis(seconds_not_ready * 1000),
+        );
 
         assert_eq!(decided.announcements.layer2.is_empty(), moves, "{name}");
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, Objects, OnLinkPrefixes, ProxyAnswer, ProxyProbe, Snapshot, Step};
+use ironlb_announce::{Drain, Established, Objects, OnLinkPrefixes, ProxyAnswer, ProxyProbe, Snapshot, Step, Vips};
 use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, HostFrame, InterfaceName, Interfaces, IpFamily, MacAddr,
@@ -180,6 +180,8 @@ pub enum Event {
 pub struct Decision {
     /// See [`Objects::reduced`].
     pub snapshot: Arc<Snapshot>,
+    /// See [`Objects::vips`].
+    pub vips: Vips,
     /// The interfaces of this node, without those of pods.
     pub interfaces: Arc<Interfaces>,
     /// False if the objects may be out of date.
@@ -215,6 +217,7 @@ impl Decision {
     pub fn for_rules(&self) -> RuleDecision {
         RuleDecision {
             snapshot: Arc::clone(&self.snapshot),
+            vips: self.vips.clone(),
             interfaces: Arc::clone(&self.interfaces),
             is_current: self.is_current,
             last_contact: self.last_contact,

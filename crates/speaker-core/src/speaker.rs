@@ -14,7 +14,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, Memory};
+use ironlb_announce::{Boot, DecisionMemo, ExcludeLabel, Memory, PodsMemo};
 use ironlb_membership::{Config, Keys, Lan};
 use ironlb_model::{InterfaceName, Node, NodeName, Taken, Timestamp, WallTime};
 
@@ -52,13 +52,14 @@ pub struct Speaker {
     sessions: Option<Sessions>,
 
     objects: KnownObjects,
-    /// True if the last decision has got the complete endpoints.
-    reads_pods: bool,
+    /// Set if the last decision has got the complete endpoints.
+    pods_memo: Option<PodsMemo>,
     interfaces: OwnInterfaces,
     cluster_link: ClusterLink,
     facts: LocalFacts,
     keys: Keys,
     memory: Memory,
+    memo: DecisionMemo,
     planned_moves: PlannedMoves,
 
     lans: BTreeMap<InterfaceName, Lan>,
@@ -103,12 +104,13 @@ impl Speaker {
             rules_deadline: None,
             sessions: None,
             objects: KnownObjects::Waiting { started: now, kept: None },
-            reads_pods: false,
+            pods_memo: None,
             interfaces: OwnInterfaces::default(),
             cluster_link: ClusterLink::default(),
             facts: LocalFacts { booted, ..LocalFacts::default() },
             keys: Keys::default(),
             memory: Memory { follows_another: boot.is_none(), boot, ..Memory::default() },
+            memo: DecisionMemo::default(),
             planned_moves: PlannedMoves::default(),
             lans: BTreeMap::new(),
             taken: BTreeMap::new(),

@@ -7,13 +7,13 @@ mod reports;
 use std::pin::pin;
 use std::sync::Arc;
 
-use ironlb_announce::{FullSnapshot, KernelPaths, OnLinkPrefixes, served_families};
+use ironlb_announce::{FullSnapshot, KernelPaths, ObjectsMemo, OnLinkPrefixes, served_families};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{SpeakerLease, Stores};
 use ironlb_layer2::Layer2;
-use ironlb_model::{Interfaces, NodeName, ReducedEndpoints, Reducer, Settings, Timestamp, WallTime};
+use ironlb_model::{Interfaces, NodeName, Settings, Timestamp, WallTime};
 use ironlb_speaker_core::{Decision, Input};
 use ironlb_telemetry::Pings;
 use tokio::sync::{mpsc, watch};
@@ -69,7 +69,7 @@ struct Worker {
     aggregates: Aggregates,
     /// The newest snapshot, with all pods.
     snapshot: Option<Arc<FullSnapshot>>,
-    reducer: Reducer<ReducedEndpoints>,
+    memo: ObjectsMemo,
     /// `None` while this speaker does not announce.
     decision: Option<Arc<Decision>>,
     checks: NodeChecks,
@@ -85,7 +85,7 @@ pub(crate) async fn run(context: Context) {
         on_link_prefixes: OnLinkPrefixes::new(),
         aggregates: Aggregates::default(),
         snapshot: None,
-        reducer: Reducer::default(),
+        memo: ObjectsMemo::default(),
         decision: None,
         checks: NodeChecks::default(),
     };

@@ -1,5 +1,5 @@
-//! The CPU time and the passes over all Services that one change costs a speaker, with three speakers and 1,000
-//! announced Services.
+//! The CPU time, the decisions and the plans that one change costs a speaker, with three speakers and 1,000 announced
+//! Services. The benchmark `decisions` limits the instructions of a move.
 //!
 //! `cargo bench -p ironlb-bench --bench changes -- layer2`, as root; or with `bgp`.
 
@@ -21,11 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const SMALL_CHANGES: [(Change, &str); 2] =
     [(Change::InternalPod, "a pod of a ClusterIP Service"), (Change::RolloutStep, "a step of a rollout")];
 
-/// The limit of the ratio between a small change and a moved address. Measured: up to 0.08. With a decision about all
-/// Services, it would be near 1.
-const RATIO_LIMIT: f64 = 0.25;
-
-/// The passes over all Services, each with its limit for one moved address. Measured in Layer 2: 2.7 and 2.5.
+/// The decisions and the plans, each with its limit for one moved address. Measured in Layer 2: 2.7 and 2.5.
 const PASSES: [(&str, &str, f64); 2] = [
     ("decisions", "ironlb_speaker_decisions_total", 3.5),
     ("plans of the rules", "ironlb_speaker_rule_plans_total", 3.0),
@@ -62,9 +58,7 @@ async fn measure(sandbox: &Sandbox, protocol: String) -> Result<bool> {
     }
     for (change, name) in SMALL_CHANGES {
         let time = cost_of_one(&cluster, change, &at_rest).await?;
-        let ratio = time.div_duration_f64(moved);
-        let limit = format!("{RATIO_LIMIT} x a move");
-        passed &= row(&what(name), &format!("{ratio:.2} x ({time:.1?})"), &limit, ratio <= RATIO_LIMIT);
+        figure(&what(name), &format!("{time:.1?}"));
     }
     Ok(passed)
 }

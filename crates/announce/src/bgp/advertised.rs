@@ -1,8 +1,8 @@
-//! Which vips this node advertises, and to which other nodes it may advertise paths.
+//! Whether this node advertises a vip, and to which other nodes it may advertise paths.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ironlb_model::{Eip, IpFamily, NodeName, NodeSet, PodKey, Role, Served, ServiceId, Timestamp};
 
@@ -11,12 +11,13 @@ use super::identity::{default_conf, rack_of};
 use super::routers::Routers;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
+use crate::common::Common;
 use crate::elect::best_of;
 use crate::eligibility::{Judge, Judgment};
 use crate::kube_proxy::LONGEST_WAIT;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
-use crate::{LocalView, Memory, Snapshot, WithholdCause};
+use crate::{LocalView, Snapshot, WithholdCause};
 
 /// The facts about an advertised vip that are the same for all peers. The routes for each peer follow from them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,62 +49,65 @@ pub struct VipRoute {
     pub withdraw_at: Option<Timestamp>,
 }
 
-/// The vips that this node advertises, and why it does not advertise the others.
-#[derive(Default)]
-pub(super) struct Selection {
-    pub(super) routes: BTreeMap<IpAddr, VipRoute>,
-    pub(super) withheld: BTreeMap<IpAddr, WithholdCause>,
-    /// The vips whose cause this node reports.
-    pub(super) reported: BTreeSet<IpAddr>,
-    /// The Services that the routes of their vip do not serve, if this node reports them.
-    pub(super) unserved: Vec<(IpAddr, WithholdCause)>,
+/// What this speaker knows of one vip beside the objects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct VipState {
+    /// The owner in Layer 2.
+    pub(super) owner: Option<NodeName>,
+    /// See [`Memory::advertised`](crate::Memory::advertised).
+    pub(super) is_advertised: bool,
+    pub(super) waits_for_kube_proxy: bool,
+    /// True if the vip is advertised, and no time for a terminating pod has passed.
+    pub(super) may_stay_for_pod: bool,
+    /// False after a graceful shutdown. A vip that was not advertised before needs none.
+    pub(super) may_shut_down: bool,
 }
 
-pub(super) fn select_routes<'v>(
-    vips: impl Iterator<Item = &'v Vip<'v>>,
-    snapshot: &Snapshot,
-    view: &LocalView,
-    memory: &Memory,
-    sessions: &BTreeMap<String, SessionSpec>,
-    now: Timestamp,
-) -> Selection {
-    let candidates = Candidates::with_restarting(snapshot, view, memory, now);
-    let mut judge = Judge::bgp(snapshot, view, &candidates);
-    let inputs = Inputs::new(snapshot, view, memory, &candidates, sessions, now);
-    // By the address of the Eip in memory. Never iterated.
-    let mut facts_by_eip: BTreeMap<(*const Eip, IpFamily), EipFacts<'_>> = BTreeMap::new();
+/// A route without [`VipRoute::withdraw_at`], and how long it lasts at most if this node withdraws it.
+type Route = (Arc<VipRoute>, Option<Duration>);
 
-    let mut selection = Selection::default();
-    for vip in vips {
-        let judgment = match judge.judge(vip) {
+/// What the rules of BGP say about this node and one vip.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Judged {
+    /// The error is the reason why this node does not advertise the vip. Boxed, because most vips have none.
+    pub(super) route: Result<Route, Box<WithholdCause>>,
+    /// True if this node reports that reason.
+    pub(super) is_reported: bool,
+    /// The Services that the routes do not serve, if this node reports them.
+    pub(super) unserved: Vec<WithholdCause>,
+}
+
+/// Judges vips for BGP. It reads only [`Common`], the sessions and its arguments.
+pub(super) struct RouteJudge<'a> {
+    judge: Judge<'a>,
+    inputs: Inputs<'a>,
+    /// By the address of the Eip in memory, which `judge` keeps. Never iterated.
+    facts_by_eip: BTreeMap<(*const Eip, IpFamily), EipFacts<'a>>,
+}
+
+impl<'a> RouteJudge<'a> {
+    pub(super) fn new(candidates: &'a Candidates<'a>, sessions: &'a BTreeMap<String, SessionSpec>) -> Self {
+        Self { judge: Judge::bgp(candidates), inputs: Inputs::new(candidates, sessions), facts_by_eip: BTreeMap::new() }
+    }
+
+    pub(super) fn judge(&mut self, vip: &Vip, state: &VipState) -> Judged {
+        let Self { judge, inputs, facts_by_eip } = self;
+        let judgment = match judge.judge(vip, state.owner.as_ref()) {
             Ok(judgment) => judgment,
-            Err(cause) => {
-                selection.withheld.insert(vip.address, cause);
-                continue;
-            }
+            Err(cause) => return Judged { route: Err(cause.into()), is_reported: false, unserved: Vec::new() },
         };
         let eip = judgment.eip;
         let family = IpFamily::of(vip.address);
         let facts = facts_by_eip.entry((Arc::as_ptr(eip), family)).or_insert_with(|| inputs.eip_facts(eip, family));
 
         let may_be_unannounced = judgment.nodes.is_empty() || !facts.has_session;
-        if may_be_unannounced && reports_for(&judgment.nodes_passing_most_rules(), vip.address, &candidates, view) {
-            selection.reported.insert(vip.address);
-        }
-
-        let unserved = judgment.unserved_in_bgp(view);
-        selection.unserved.extend(unserved.into_iter().map(|cause| (vip.address, cause)));
-
-        match inputs.route_for(vip, judgment, facts) {
-            Ok(route) => {
-                selection.routes.insert(vip.address, route);
-            }
-            Err(cause) => {
-                selection.withheld.insert(vip.address, cause);
-            }
+        Judged {
+            is_reported: may_be_unannounced
+                && reports_for(&judgment.nodes_passing_most_rules(), vip.address, inputs.candidates),
+            unserved: judgment.unserved_in_bgp(),
+            route: inputs.route_for(vip, state, judgment, facts).map_err(Box::new),
         }
     }
-    selection
 }
 
 /// Facts that are the same for all vips of one Eip and family.
@@ -122,8 +126,6 @@ struct EipFacts<'a> {
 struct Inputs<'a> {
     snapshot: &'a Snapshot,
     view: &'a LocalView,
-    memory: &'a Memory,
-    now: Timestamp,
     candidates: &'a Candidates<'a>,
     sessions: &'a BTreeMap<String, SessionSpec>,
     /// The nodes that are better than this one. This node withdraws vips if they advertise the vips to its routers.
@@ -139,19 +141,13 @@ struct Inputs<'a> {
 }
 
 impl<'a> Inputs<'a> {
-    fn new(
-        snapshot: &'a Snapshot,
-        view: &'a LocalView,
-        memory: &'a Memory,
-        candidates: &'a Candidates<'a>,
-        sessions: &'a BTreeMap<String, SessionSpec>,
-        now: Timestamp,
-    ) -> Self {
+    fn new(candidates: &'a Candidates<'a>, sessions: &'a BTreeMap<String, SessionSpec>) -> Self {
+        let Common { snapshot, view, is_booting, .. } = candidates.common;
         let own = candidates.own.map(|own| &candidates.nodes[own]);
         let better = NodeSet::of(&candidates.nodes, |other| own.is_some_and(|own| own.leaves_routes_to(other)));
         let better_without_label =
             NodeSet::of(&candidates.nodes, |other| own.is_some_and(|own| own.leaves_routes_regardless_of_label(other)));
-        let delays_routes = memory.boot.is_some() || view.is_returning;
+        let delays_routes = *is_booting || view.is_returning;
         let working = NodeSet::of(&candidates.nodes, |candidate| candidate.is_working);
         let stand_ins = if delays_routes { working.overlap(&candidates.first_advertisers) } else { None };
 
@@ -163,9 +159,7 @@ impl<'a> Inputs<'a> {
             without_session: nodes_without_session(snapshot, candidates, sessions),
             of_rack: nodes_of_own_rack(snapshot, candidates),
             view,
-            memory,
             snapshot,
-            now,
             candidates,
             sessions,
         }
@@ -185,14 +179,19 @@ impl<'a> Inputs<'a> {
     }
 
     /// Fails if this node has no session for the vip, or must wait before it advertises the vip.
-    fn check_ready(&self, vip: &Vip<'_>, judgment: &Judgment<'_>, facts: &EipFacts<'_>) -> Result<(), WithholdCause> {
+    fn check_ready(
+        &self,
+        state: &VipState,
+        judgment: &Judgment<'_>,
+        facts: &EipFacts<'_>,
+    ) -> Result<(), WithholdCause> {
         if !facts.has_session {
             return Err(WithholdCause::NoBgpPeer { eip: judgment.eip.name.clone() });
         }
-        if self.waits_after_boot(vip.address, &judgment.nodes, &facts.by_router) {
+        if self.waits_after_boot(state, &judgment.nodes, &facts.by_router) {
             return Err(WithholdCause::NodeBooting);
         }
-        if self.memory.waits_for_kube_proxy(vip.address) {
+        if state.waits_for_kube_proxy {
             return Err(WithholdCause::KubeProxyNotReady);
         }
         Ok(())
@@ -201,18 +200,19 @@ impl<'a> Inputs<'a> {
     /// The error is the reason why this node does not advertise the vip.
     fn route_for(
         &self,
-        vip: &Vip<'_>,
+        vip: &Vip,
+        state: &VipState,
         judgment: Judgment<'_>,
         facts: &EipFacts<'_>,
-    ) -> Result<VipRoute, WithholdCause> {
-        let kept_until = match judgment.why_withheld() {
+    ) -> Result<Route, WithholdCause> {
+        let kept_for = match judgment.why_withheld() {
             None => None,
             Some(cause @ WithholdCause::NoLocalEndpoint { .. }) => {
-                Some(self.end_of_kept_route(vip, &judgment.nodes, &facts.by_router).ok_or(cause)?)
+                Some(self.limit_of_kept_route(vip, state, &judgment.nodes, &facts.by_router).ok_or(cause)?)
             }
             Some(cause) => return Err(cause),
         };
-        self.check_ready(vip, &judgment, facts)?;
+        self.check_ready(state, &judgment, facts)?;
         let Self { view, candidates, .. } = *self;
         let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
         let Judgment { eip, mut nodes, .. } = judgment;
@@ -224,11 +224,14 @@ impl<'a> Inputs<'a> {
         }
 
         // A route that this node leaves to better nodes stays until its graceful shutdown has ended.
-        let mut withdraw_at = kept_until;
-        let is_left_to_others = kept_until.is_none() && each_router_has(&facts.by_router, &nodes, &self.better);
+        let mut limit = kept_for;
+        let is_left_to_others = kept_for.is_none() && each_router_has(&facts.by_router, &nodes, &self.better);
         let is_backup = is_left_to_others && self.needs_backup(&nodes, &facts.by_router);
         if is_left_to_others && !is_backup {
-            withdraw_at = Some(self.end_of_graceful_shutdown(vip.address).ok_or_else(|| self.why_left_to_others(own))?);
+            if !state.may_shut_down {
+                return Err(self.why_left_to_others(own));
+            }
+            limit = Some(SHUTDOWN_WAIT);
         }
         let has_better_node = nodes.overlap(&facts.better_with_session).is_some();
         let is_backup = is_backup || (!has_better_node && facts.unlabeled.iter().any(|node| has_pods_for(vip, node)));
@@ -237,11 +240,11 @@ impl<'a> Inputs<'a> {
         } else if self.lacks_data_path(own, vip, eip, &nodes) {
             Some("the node cannot forward packets to pods")
         } else {
-            let has_stopped = withdraw_at.is_none() && self.has_stopped(own, vip, eip, &nodes);
+            let has_stopped = limit.is_none() && self.has_stopped(own, vip, eip, &nodes);
             has_stopped.then_some("the kubelet and kube-proxy have stopped")
         };
 
-        Ok(VipRoute {
+        let route = VipRoute {
             eip: Arc::clone(eip),
             service: vip.service.id.clone(),
             is_local: vip.holders.any_local(),
@@ -251,13 +254,14 @@ impl<'a> Inputs<'a> {
             is_drained: !candidates.not_drained.contains(own),
             is_backup,
             last_resort,
-            is_pod_replaced: kept_until.is_some(),
-            withdraw_at,
-        })
+            is_pod_replaced: kept_for.is_some(),
+            withdraw_at: None,
+        };
+        Ok((Arc::new(route), limit))
     }
 
     /// True if the data path of this node is broken, and works on another node that can advertise the vip.
-    fn lacks_data_path(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
+    fn lacks_data_path(&self, own: usize, vip: &Vip, eip: &Eip, nodes: &NodeSet) -> bool {
         let family = IpFamily::of(vip.address);
         let paths = self.candidates.data_paths(Role::BgpRoutes, vip.address);
         // There are successors only if the data path of this node has long been broken.
@@ -270,17 +274,23 @@ impl<'a> Inputs<'a> {
 
     /// True if the kubelet and the kube-proxy of this node have stopped, and a node with a working kube-proxy advertises
     /// the vip too. With `Local`, this node uses only its own pods, and withdraws the vip when they are no longer ready.
-    fn has_stopped(&self, own: usize, vip: &Vip<'_>, eip: &Eip, nodes: &NodeSet) -> bool {
+    fn has_stopped(&self, own: usize, vip: &Vip, eip: &Eip, nodes: &NodeSet) -> bool {
         let mut able = nodes.iter().map(|n| &self.candidates.nodes[n]);
         self.candidates.stopped.contains(own)
             && !vip.holders.are_local()
             && able.any(|other| other.has_working_proxy() && other.has_routes(eip, IpFamily::of(vip.address)))
     }
 
-    /// Until when this node keeps its route for a terminating pod, because `successors` may still wait for kube-proxy.
-    fn end_of_kept_route(&self, vip: &Vip<'_>, successors: &NodeSet, by_router: &[NodeSet]) -> Option<Timestamp> {
+    /// For how long this node keeps its route for a terminating pod, because `successors` may still wait for kube-proxy.
+    fn limit_of_kept_route(
+        &self,
+        vip: &Vip,
+        state: &VipState,
+        successors: &NodeSet,
+        by_router: &[NodeSet],
+    ) -> Option<Duration> {
         let own = &self.view.node;
-        if !vip.holders.is_replaced_on(own) || !self.memory.advertised.contains(&vip.address) {
+        if !vip.holders.is_replaced_on(own) || !state.may_stay_for_pod {
             return None;
         }
         // On a shared vip, the pod of one Service must not attract the clients of another to this node.
@@ -291,23 +301,12 @@ impl<'a> Inputs<'a> {
         // A router without a session to a node with a ready pod may reach that pod only by its default route. The
         // longest prefix wins regardless of preference, so this node must withdraw its route before its own pod ends.
         let do_all_routers_switch = by_router.iter().all(|others| others.overlap(successors).is_some());
-        let limit = if do_all_routers_switch { LONGEST_WAIT } else { SHUTDOWN_WAIT };
         // The limit can drop to `SHUTDOWN_WAIT` during the wait, when the last ready pod leaves the rack.
-        let latest = self.now + limit;
-        let end = self.memory.kept_for_pods.get(&vip.address).map_or(latest, |stored| latest.min(*stored));
-        (end > self.now).then_some(end)
-    }
-
-    /// `None` if the time has passed. A vip that was not advertised before needs no graceful shutdown.
-    fn end_of_graceful_shutdown(&self, vip: IpAddr) -> Option<Timestamp> {
-        if let Some(end) = self.memory.leaving.get(&vip) {
-            return (*end > self.now).then_some(*end);
-        }
-        self.memory.advertised.contains(&vip).then(|| self.now + SHUTDOWN_WAIT)
+        Some(if do_all_routers_switch { LONGEST_WAIT } else { SHUTDOWN_WAIT })
     }
 
     /// True if this node is booting or returning, and its routers have the vip from other nodes.
-    fn waits_after_boot(&self, vip: IpAddr, nodes: &NodeSet, by_router: &[NodeSet]) -> bool {
+    fn waits_after_boot(&self, state: &VipState, nodes: &NodeSet, by_router: &[NodeSet]) -> bool {
         let Some(stand_ins) = nodes.overlap(&self.stand_ins) else { return false };
         let served = by_router.iter().filter(|others| others.overlap(&stand_ins).is_some()).count();
         if self.view.established.is_empty() {
@@ -317,7 +316,7 @@ impl<'a> Inputs<'a> {
 
         // Old objects do not show whether the other nodes still advertise. A route that is out stays.
         let is_served = served > 0 && served == by_router.len() && self.view.current_since.is_some();
-        is_served && !self.memory.advertised.contains(&vip)
+        is_served && !state.is_advertised
     }
 
     /// True if this node gives way only because of the exclude label, and one of its routers would then have a single
@@ -372,8 +371,8 @@ fn unlabeled_advertisers<'a>(snapshot: &'a Snapshot, view: &LocalView, eip: &Eip
 }
 
 /// True if the vip needs no local pod, or this node has one.
-fn has_pods_for(vip: &Vip<'_>, node: &NodeName) -> bool {
-    let mut endpoints = vip.holders.served.iter().filter_map(|Served { endpoints, .. }| (*endpoints)?.on_nodes());
+fn has_pods_for(vip: &Vip, node: &NodeName) -> bool {
+    let mut endpoints = vip.holders.served.iter().filter_map(Served::on_nodes);
     !vip.holders.any_local() || endpoints.any(|all| all.usable_on(node, IpFamily::of(vip.address)))
 }
 
@@ -409,8 +408,8 @@ fn nodes_without_session(
 }
 
 /// The number of pods on this node that can take a connection to the vip. Services that share the vip may share pods.
-fn weight(view: &LocalView, vip: &Vip<'_>) -> u32 {
-    let endpoints = vip.holders.served.iter().filter_map(|Served { endpoints, .. }| (*endpoints)?.on_nodes());
+fn weight(view: &LocalView, vip: &Vip) -> u32 {
+    let endpoints = vip.holders.served.iter().filter_map(Served::on_nodes);
     let pods: BTreeSet<PodKey> =
         endpoints.flat_map(|all| all.usable_pods(&view.node, IpFamily::of(vip.address))).collect();
     // A replaced pod is not counted, and routers may ignore a route with the weight 0, or all weights.

@@ -14,7 +14,7 @@ impl BgpPlan {
     #[must_use]
     pub fn aggregates(&self) -> BTreeMap<Prefix, [IpAddr; 2]> {
         let mut aggregates = BTreeMap::new();
-        for (vip, route) in &self.vips {
+        for (vip, route) in self.vips.iter() {
             // Most vips add nothing, so they need no look at each session.
             if route.eip.aggregates(*vip).all(|aggregate| aggregates.contains_key(&aggregate)) {
                 continue;

@@ -32,7 +32,7 @@ impl BgpPlan {
         let mut sent = Vec::new();
         let mut unsent = Vec::new();
 
-        for (vip, route) in &self.vips {
+        for (vip, route) in self.vips.iter() {
             let family = IpFamily::of(*vip);
             let sessions = sessions_by_eip
                 .entry((Arc::as_ptr(&route.eip), family))

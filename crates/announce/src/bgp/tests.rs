@@ -41,4 +41,4 @@ use crate::kube_proxy::KUBE_PROXY_WAIT;
 use crate::site::{
     edit_eip, edit_node, edit_service, endpoint, ip, node_name, put_endpoints, put_service, router, service, vip,
 };
-use crate::{Announcements, Established, ProxyAnswer, step};
+use crate::{Announcements, Established, LocalView, Memory, ProxyAnswer, full_step};

@@ -1,17 +1,18 @@
 //! Applies the rules to one vip, and says why a node has failed them.
 
 use std::borrow::Cow;
-use std::rc::Rc;
+
 use std::sync::Arc;
 
 use ironlb_model::{Eip, NodeSet};
 
-use super::rules::{EipRules, Passing, Rule};
+use super::rules::{EipRules, Owner, Passing, Rule};
+use crate::WithholdCause;
 use crate::candidates::Candidates;
+use crate::common::Common;
 use crate::reporter::reports_for;
 use crate::serving::unserved;
 use crate::vips::Vip;
-use crate::{LocalView, Snapshot, WithholdCause};
 
 /// Which nodes may announce one vip.
 #[derive(Debug)]
@@ -28,7 +29,7 @@ pub(crate) struct Judgment<'j> {
     pub(crate) eip: &'j Arc<Eip>,
     /// The nodes that pass each rule.
     rules: Passing<'j>,
-    vip: &'j Vip<'j>,
+    vip: &'j Vip,
     eip_rules: &'j EipRules<'j>,
     candidates: &'j Candidates<'j>,
 }
@@ -36,7 +37,7 @@ pub(crate) struct Judgment<'j> {
 impl<'j> Judgment<'j> {
     /// All candidates, before any rule.
     pub(super) fn new(
-        vip: &'j Vip<'j>,
+        vip: &'j Vip,
         eip: &'j Arc<Eip>,
         owner: Option<usize>,
         eip_rules: &'j EipRules<'j>,
@@ -58,12 +59,12 @@ impl<'j> Judgment<'j> {
 
     /// Narrows `nodes` by each rule in turn, and drops an owner that may no longer announce the vip. `with_endpoint` are
     /// the nodes that pass [`Rule::Endpoint`].
-    pub(super) fn narrowed(mut self, with_endpoint: Cow<'j, NodeSet>, snapshot: &Snapshot, view: &LocalView) -> Self {
-        let Self { eip_rules, candidates, vip, owner, .. } = self;
+    pub(super) fn narrowed(mut self, with_endpoint: Cow<'j, NodeSet>, owner: Owner<'_>) -> Self {
+        let Self { eip_rules, candidates, vip, .. } = self;
         let mut rules = eip_rules.for_vip(candidates, vip, owner, with_endpoint);
-        self.apply(&rules, snapshot, view);
+        self.apply(&rules);
         let hand_overs = eip_rules.hand_overs(candidates, vip, owner, &self.nodes);
-        self.apply(&hand_overs, snapshot, view);
+        self.apply(&hand_overs);
 
         rules.extend(hand_overs);
         self.rules = rules;
@@ -71,12 +72,12 @@ impl<'j> Judgment<'j> {
         self
     }
 
-    fn apply(&mut self, rules: &Passing<'_>, snapshot: &Snapshot, view: &LocalView) {
+    fn apply(&mut self, rules: &Passing<'_>) {
         for (rule, passing) in rules {
             match rule {
                 Rule::Selector | Rule::Endpoint => self.require(passing),
                 Rule::Interface => self.nodes.intersect(passing),
-                Rule::Subnet => self.narrow_to_subnet(passing, snapshot, view),
+                Rule::Subnet => self.narrow_to_subnet(passing),
                 Rule::Health
                 | Rule::Network
                 | Rule::DataPath
@@ -100,7 +101,7 @@ impl<'j> Judgment<'j> {
     }
 
     /// Keeps the nodes that have the subnet of the vip. If none has it, keeps the nodes of one LAN.
-    fn narrow_to_subnet(&mut self, with_subnet: &NodeSet, snapshot: &Snapshot, view: &LocalView) {
+    fn narrow_to_subnet(&mut self, with_subnet: &NodeSet) {
         if let Some(nodes) = self.nodes.overlap(with_subnet) {
             self.nodes = nodes;
             return;
@@ -108,16 +109,16 @@ impl<'j> Judgment<'j> {
 
         self.is_off_subnet = true;
         if !self.nodes.is_empty()
-            && let Some(on_lan) = self.nodes_on_chosen_lan(snapshot, view)
+            && let Some(on_lan) = self.nodes_on_chosen_lan()
         {
             self.nodes.intersect(&on_lan);
         }
     }
 
     /// The nodes of the LAN that gets a vip whose subnet none of `nodes` has. `None` if nothing shows a LAN.
-    fn nodes_on_chosen_lan(&self, snapshot: &Snapshot, view: &LocalView) -> Option<NodeSet> {
+    fn nodes_on_chosen_lan(&self) -> Option<NodeSet> {
         // A node that cannot announce may have the subnet, and so show where clients look for the vip.
-        let lans = &self.eip_rules.lans;
+        let (lans, Common { snapshot, view, .. }) = (&self.eip_rules.lans, self.candidates.common);
         if let Some(subnets) = lans.client_lan(self.vip.address, snapshot, view) {
             return Some(lans.nodes_on_any_of(self.candidates, subnets));
         }
@@ -189,19 +190,19 @@ impl<'j> Judgment<'j> {
     }
 
     /// The Services that the routes of this vip do not serve, if this node is the one that reports them.
-    pub(crate) fn unserved_in_bgp(&self, view: &LocalView) -> Vec<WithholdCause> {
+    pub(crate) fn unserved_in_bgp(&self) -> Vec<WithholdCause> {
         if !self.vip.holders.may_need_different_nodes() {
             return Vec::new();
         }
         let mut advertising = self.eip_rules.able_nodes(self.candidates, self.vip.address);
         advertising.intersect(&self.nodes);
-        let is_reporter = reports_for(&advertising, self.vip.address, self.candidates, view);
+        let is_reporter = reports_for(&advertising, self.vip.address, self.candidates);
         if is_reporter { unserved(self.candidates, self.vip, &advertising) } else { Vec::new() }
     }
 
     /// The order of all candidates in the election for this vip.
-    pub(crate) fn tiers(&self) -> Rc<[NodeSet]> {
-        Rc::clone(&self.eip_rules.tiers)
+    pub(crate) fn tiers(&self) -> Arc<[NodeSet]> {
+        Arc::clone(&self.eip_rules.tiers)
     }
 
     /// The nodes that pass the most rules. If no node may announce the vip, their reason is the one to correct.

@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ironlb_model::{Eip, InterfaceName, Nic, NicChoice, Node, NodeName, NodeSet, Prefix, SpeakerSummary, is_subnet};
 
@@ -13,8 +14,8 @@ use crate::{LocalView, Snapshot};
 /// The subnets on which the candidates can answer for the vips of one Eip.
 #[derive(Debug)]
 pub(super) struct EipLans<'a> {
-    eip: &'a Eip,
-    pub(super) choice: NicChoice<'a>,
+    eip: Arc<Eip>,
+    pub(super) choice: NicChoice,
     /// The nodes with an interface for a vip that is on no subnet.
     pub(super) with_off_subnet: NodeSet,
     /// For each subnet of those interfaces: the nodes that have it.
@@ -34,9 +35,9 @@ pub(super) struct EipLans<'a> {
 
 impl<'a> EipLans<'a> {
     /// No node has an interface yet. That is all that BGP needs.
-    pub(super) fn new(eip: &'a Eip, candidates: &Candidates<'a>) -> Self {
+    pub(super) fn new(eip: &Arc<Eip>, candidates: &Candidates<'a>) -> Self {
         Self {
-            eip,
+            eip: Arc::clone(eip),
             choice: NicChoice::of(eip),
             with_off_subnet: candidates.index.none(),
             off_subnet_lans: BTreeMap::new(),

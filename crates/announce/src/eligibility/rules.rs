@@ -2,15 +2,15 @@
 
 use std::borrow::Cow;
 use std::net::IpAddr;
-use std::rc::Rc;
+use std::sync::Arc;
 
-use ironlb_model::{Choices, Eip, IpFamily, NodeSet, Role};
+use ironlb_model::{Choices, Eip, IpFamily, NodeName, NodeSet, Role};
 
 use super::lans::EipLans;
+use crate::WithholdCause;
 use crate::candidates::{Candidates, Cordon, Links};
 use crate::interface::why_no_interface;
 use crate::vips::Vip;
-use crate::{LocalView, WithholdCause};
 
 /// The rules for a node, in order: the first rule that the node fails gives the reason. BGP has only `Selector` and
 /// `Endpoint`.
@@ -48,17 +48,25 @@ pub(super) enum Rule {
     Contact,
 }
 
+/// The node that owns a vip in Layer 2, if any does.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Owner<'a> {
+    pub(super) name: Option<&'a NodeName>,
+    /// `None` if the owner is not a candidate.
+    pub(super) index: Option<usize>,
+}
+
 /// Each rule in order, with the nodes that pass it.
 pub(super) type Passing<'r> = Vec<(Rule, Cow<'r, NodeSet>)>;
 
 /// The rules of one Eip, evaluated for all candidates.
 #[derive(Debug)]
 pub(super) struct EipRules<'a> {
-    eip: &'a Eip,
+    eip: Arc<Eip>,
     /// False if the rules of BGP apply.
     is_layer2: bool,
     selected: NodeSet,
-    pub(super) tiers: Rc<[NodeSet]>,
+    pub(super) tiers: Arc<[NodeSet]>,
     pub(super) lans: EipLans<'a>,
     /// The reason for vips for which this node has no interface. Computed once, because a node has hundreds of
     /// interfaces.
@@ -66,14 +74,15 @@ pub(super) struct EipRules<'a> {
 }
 
 impl<'a> EipRules<'a> {
-    pub(super) fn new(eip: &'a Eip, is_layer2: bool, candidates: &Candidates<'a>, view: &LocalView) -> Self {
+    pub(super) fn new(eip: &Arc<Eip>, is_layer2: bool, candidates: &Candidates<'a>) -> Self {
+        let view = &candidates.common.view;
         let selected = NodeSet::of(&candidates.nodes, |candidate| eip.selects(candidate.node));
         let mut lans = EipLans::new(eip, candidates);
         if is_layer2 {
             lans.record_interfaces(&selected, candidates, view);
         }
         let no_interface = why_no_interface(&lans.choice, view);
-        Self { eip, is_layer2, selected, tiers: candidates.tiers_for(eip), lans, no_interface }
+        Self { eip: Arc::clone(eip), is_layer2, selected, tiers: candidates.tiers_for(eip), lans, no_interface }
     }
 
     /// The nodes that could announce the vip if they had an endpoint.
@@ -83,7 +92,7 @@ impl<'a> EipRules<'a> {
             return if on_subnet.is_empty() { self.lans.with_off_subnet.clone() } else { on_subnet };
         }
 
-        let with_session = NodeSet::of(&candidates.nodes, |one| one.has_routes(self.eip, IpFamily::of(vip)));
+        let with_session = NodeSet::of(&candidates.nodes, |one| one.has_routes(&self.eip, IpFamily::of(vip)));
         self.selected.overlap(&with_session).unwrap_or_else(|| self.selected.clone())
     }
 
@@ -91,8 +100,8 @@ impl<'a> EipRules<'a> {
     pub(super) fn for_vip<'r>(
         &'r self,
         candidates: &'r Candidates<'_>,
-        vip: &Vip<'_>,
-        owner: Option<usize>,
+        vip: &Vip,
+        owner: Owner<'_>,
         with_endpoint: Cow<'r, NodeSet>,
     ) -> Passing<'r> {
         let selector = (Rule::Selector, Cow::Borrowed(&self.selected));
@@ -116,12 +125,7 @@ impl<'a> EipRules<'a> {
 
     /// The nodes among which the Services of a shared vip choose. They have the same preferences as the election, so
     /// that a later Service cannot hold the vip on a bad node.
-    pub(super) fn choices_for_sharing(
-        &self,
-        candidates: &Candidates<'_>,
-        vip: &Vip<'_>,
-        owner: Option<usize>,
-    ) -> Choices {
+    pub(super) fn choices_for_sharing(&self, candidates: &Candidates<'_>, vip: &Vip, owner: Owner<'_>) -> Choices {
         let mut rules = Passing::new();
         self.add_preferences(&mut rules, Role::SharedVip, candidates, vip, owner);
         rules.retain(|(rule, _)| match rule {
@@ -141,27 +145,27 @@ impl<'a> EipRules<'a> {
         rules: &mut Passing<'r>,
         role: Role,
         candidates: &'r Candidates<'_>,
-        vip: &Vip<'_>,
-        owner: Option<usize>,
+        vip: &Vip,
+        owner: Owner<'_>,
     ) {
-        if let Some(able) = candidates.health.nodes_able_to_serve(vip) {
+        if let Some(able) = candidates.health.nodes_able_to_serve(vip, owner.name) {
             rules.push((Rule::Health, Cow::Owned(able)));
         }
         rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
-        if let Some(nodes) = self.with_data_path(candidates, role, vip.address, owner) {
+        if let Some(nodes) = self.with_data_path(candidates, role, vip.address, owner.index) {
             rules.push((Rule::DataPath, Cow::Borrowed(nodes)));
         }
 
         let links = self.links_for(candidates, vip.address);
         if let Some(links) = links {
-            rules.push((Rule::UsableLink, Cow::Owned(links.with_usable_link(owner))));
+            rules.push((Rule::UsableLink, Cow::Owned(links.with_usable_link(owner.index))));
         }
         rules.push((Rule::Drain, Cow::Borrowed(&candidates.not_drained)));
-        if candidates.excluded_vips.contains(&vip.address) {
+        if candidates.common.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
         }
         if let Some(links) = links {
-            rules.push((Rule::GoodLink, Cow::Owned(links.with_good_link(vip.address, owner))));
+            rules.push((Rule::GoodLink, Cow::Owned(links.with_good_link(vip.address, owner.index))));
         }
     }
 
@@ -170,8 +174,8 @@ impl<'a> EipRules<'a> {
     pub(super) fn hand_overs(
         &self,
         candidates: &Candidates<'_>,
-        vip: &Vip<'_>,
-        owner: Option<usize>,
+        vip: &Vip,
+        owner: Owner<'_>,
         able: &NodeSet,
     ) -> Passing<'static> {
         let mut rules = Passing::new();
@@ -181,13 +185,13 @@ impl<'a> EipRules<'a> {
 
         // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer
         // ready.
-        if owner.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.holders.are_local() {
+        if owner.index.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.holders.are_local() {
             rules.push((Rule::Proxy, Cow::Owned(candidates.healthy_successors(able))));
         }
-        if let Some(successors) = self.successors_after_cordon(candidates, vip.address, owner, able) {
+        if let Some(successors) = self.successors_after_cordon(candidates, vip.address, owner.index, able) {
             rules.push((Rule::Cordon, Cow::Owned(successors)));
         }
-        if let Some(successors) = candidates.health.successors(vip, &candidates.first_owners) {
+        if let Some(successors) = candidates.health.successors(vip, owner.name, &candidates.first_owners) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
             // A cordoned node would offer the vip at once, and the old owner could take it back.
             rules.push((Rule::Contact, Cow::Owned(candidates.healthy_successors(able))));

@@ -2,7 +2,7 @@ use ironlb_model::Timestamp;
 
 use super::*;
 use crate::site::{edit_eip, eip, interface, interfaces, ip, node_name, put_service, service, site, variant, vip};
-use crate::{LocalView, Memory, Snapshot, step};
+use crate::{LocalView, Memory, Snapshot, full_step};
 
 /// Node 0 of two owns the first vip on eth0, and also has a VLAN.
 fn view() -> LocalView {
@@ -30,17 +30,17 @@ fn add_pool(site: &mut Snapshot, name: &str, prefix: &str, gateways: &[&str]) {
 }
 
 fn plan(site: &Snapshot, view: &LocalView) -> Gateways {
-    step(site, view, &mut Memory::default(), Timestamp::ZERO).announcements.gateways
+    full_step(site, view, &mut Memory::default(), Timestamp::ZERO).announcements.gateways
 }
 
 #[test]
 fn path_stays_when_the_vip_moves_and_when_its_eip_is_deleted() {
     let (mut site, mut view, mut memory) = (with_gateway("10.255.255.254"), view(), Memory::default());
-    let paths = step(&site, &view, &mut memory, Timestamp::ZERO).announcements.gateways.paths;
+    let paths = full_step(&site, &view, &mut memory, Timestamp::ZERO).announcements.gateways.paths;
     assert_eq!(paths[0].vips, [vip(0)]);
     view.owners.insert(vip(0), node_name(1));
     site.eips.clear();
-    assert_eq!(step(&site, &view, &mut memory, Timestamp::ZERO).announcements.gateways.paths, paths);
+    assert_eq!(full_step(&site, &view, &mut memory, Timestamp::ZERO).announcements.gateways.paths, paths);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn node_that_cannot_use_the_gateway_says_why_and_still_announces() {
         let routes = [(ip("198.51.100.1"), ["vlan".into()].into())].into();
         let kernel = KernelPaths { rp_filter: [("all".into(), rp_filter)].into(), routes, src_valid_mark };
 
-        let decided = step(&with_gateway(gateway), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
+        let decided = full_step(&with_gateway(gateway), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
         let problems = decided
             .gateways
             .problems(&view.interfaces, &kernel, |_| no_rules.map(str::to_owned).map(GatewayProblem::NoRules));

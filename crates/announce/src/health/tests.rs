@@ -4,8 +4,8 @@ use ironlb_model::{Candidacy, DrainCause, NodeFaults, WallTime};
 
 use super::*;
 use crate::Snapshot;
+use crate::full_step;
 use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
-use crate::step;
 
 const NOW: Timestamp = Timestamp::from_millis(1_000_000);
 
@@ -31,7 +31,7 @@ fn view(node: u32, owner: u32, health: Health, current_for: Option<u64>) -> Loca
 }
 
 fn candidacy(site: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timestamp) -> Option<Candidacy> {
-    step(site, view, memory, now).announcements.candidacies.get(&vip(0)).map(|(_, candidacy)| *candidacy)
+    full_step(site, view, memory, now).announcements.candidacies.get(&vip(0)).map(|(_, candidacy)| *candidacy)
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn an_owner_without_the_api_server_is_not_replaced_by_a_worse_node() {
         let (mut site, mut view) = (site(2, 1), view(1, 0, stale(100), Some(100)));
         change(&mut site, &mut view);
 
-        let decided = step(&site, &view, &mut Memory::default(), NOW).announcements;
+        let decided = full_step(&site, &view, &mut Memory::default(), NOW).announcements;
 
         assert!(decided.candidacies.is_empty(), "{what}");
         assert_eq!(decided.report.withheld[0].reason, "ApiServerUnreachable", "{what}");

@@ -23,23 +23,23 @@ fn view() -> LocalView {
 fn the_minute_of_a_node_that_is_not_ready_begins_when_it_is_seen() {
     let (mut site, view, mut memory) = (site(3, 1), view(), Memory::default());
     edit_node(&mut site, 1, |node| node.ready = false);
-    assert_eq!(step(&site, &view, &mut memory, at(1000)).wake_at, Some(at(61_000)));
-    let _ = step(&site, &view, &mut memory, at(2000));
+    assert_eq!(full_step(&site, &view, &mut memory, at(1000)).wake_at, Some(at(61_000)));
+    let _ = full_step(&site, &view, &mut memory, at(2000));
     assert_eq!(memory.not_ready_since, [(node_name(1), at(1000))].into());
     edit_node(&mut site, 1, |node| node.ready = true);
-    let _ = step(&site, &view, &mut memory, at(3000));
+    let _ = full_step(&site, &view, &mut memory, at(3000));
     assert!(memory.not_ready_since.is_empty());
 }
 
 #[test]
 fn the_memory_forgets_vips_that_are_gone() {
     let (mut site, view, mut memory) = (site(1, 3), view(), Memory::default());
-    let _ = step(&site, &view, &mut memory, at(0));
-    assert_eq!(memory.last_eip.len(), 3);
+    let _ = full_step(&site, &view, &mut memory, at(0));
+    assert_eq!(memory.vips.as_ref().unwrap().len(), 3);
     site.eips.clear();
     site.services.retain(|id, _| id.name.as_str() != "s0");
-    let found = step(&site, &view, &mut memory, at(0) + Duration::from_secs(1));
-    assert_eq!(memory.last_eip.len(), 2);
+    let found = full_step(&site, &view, &mut memory, at(0) + Duration::from_secs(1));
+    assert_eq!(memory.vips.as_ref().unwrap().len(), 2);
     assert_eq!(found.announcements.layer2.len(), 2);
     assert!(found.announcements.withheld.values().all(|r| *r != WithholdCause::NoPool));
 }
@@ -50,10 +50,10 @@ fn a_conflict_keeps_its_interface_after_the_eip_is_deleted() {
     let (mut site, mut view, mut memory) = (site(1, 1), view(), Memory::default());
     edit_service(&mut site, "s0", ironlb_testkit::mark_unannounced);
     view.used.insert(vip(0), "02:00:00:00:00:ee".parse().unwrap());
-    let _ = step(&site, &view, &mut memory, at(0));
+    let _ = full_step(&site, &view, &mut memory, at(0));
 
     site.eips.clear();
-    let decided = step(&site, &view, &mut memory, at(1000)).announcements;
+    let decided = full_step(&site, &view, &mut memory, at(1000)).announcements;
 
     assert_eq!(decided.in_conflict, [("eth0".into(), [vip(0)].into())].into());
     assert_eq!(decided.interfaces, ["eth0".into()].into());
@@ -69,8 +69,8 @@ fn a_speaker_that_starts_announces_a_vip_whose_eip_was_deleted_before() {
         edit_service(&mut site, "s0", |service| service.past.record = ironlb_model::Record::of([address]));
         let settings = |site: &Snapshot| {
             let mut memory = Memory::default();
-            let _ = step(site, &view(), &mut memory, at(0));
-            memory.last_eip.get(&address).map(|eip| eip.announcement)
+            let _ = full_step(site, &view(), &mut memory, at(0));
+            memory.vips.as_ref()?.get(&address)?.eip.as_ref().map(|eip| eip.announcement)
         };
 
         assert_eq!(settings(&site), None, "its Eip may not be listed yet");
@@ -93,7 +93,7 @@ fn a_vip_of_a_local_service_is_answered_once_kube_proxy_serves_it() {
         edit_service(&mut site, "s0", |service| {
             (service.traffic_policy, service.health_check_node_port) = (TrafficPolicy::Local, Some(30_000));
         });
-        let first = step(&site, &view, &mut memory, at(0));
+        let first = full_step(&site, &view, &mut memory, at(0));
         let probe = ProxyProbe { address: SocketAddr::new(node_address(0), 30_000), since: at(0) };
         assert_eq!(first.probes, [probe].into());
         assert!(first.announcements.candidacies.contains_key(&vip(0)), "the node is elected");
@@ -102,18 +102,18 @@ fn a_vip_of_a_local_service_is_answered_once_kube_proxy_serves_it() {
 
         let later = if is_served { at(100) } else { at(0) + KUBE_PROXY_WAIT };
         view.proxy_answers = [(probe, if is_served { ProxyAnswer::Serves } else { ProxyAnswer::NotYet })].into();
-        assert_eq!(step(&site, &view, &mut memory, later).probes, BTreeSet::new());
+        assert_eq!(full_step(&site, &view, &mut memory, later).probes, BTreeSet::new());
         assert!(!memory.waits_for_kube_proxy(vip(0)));
 
         // The answer is forgotten, and the vip stays. The next pod needs a new answer.
         view.proxy_answers.clear();
-        let _ = step(&site, &view, &mut memory, at(5000));
+        let _ = full_step(&site, &view, &mut memory, at(5000));
         assert!(!memory.waits_for_kube_proxy(vip(0)));
         put_endpoints(&mut site, "s0", &[]);
-        let _ = step(&site, &view, &mut memory, at(6000));
+        let _ = full_step(&site, &view, &mut memory, at(6000));
         put_endpoints(&mut site, "s0", &[0]);
         view.proxy_answers = [(probe, ProxyAnswer::Serves)].into();
-        let _ = step(&site, &view, &mut memory, at(7000));
+        let _ = full_step(&site, &view, &mut memory, at(7000));
         assert!(memory.waits_for_kube_proxy(vip(0)));
     }
 }
@@ -137,12 +137,12 @@ fn in_layer2_a_node_waits_for_a_minute_while_the_last_owner_serves_and_reports_t
             (service.traffic_policy, service.health_check_node_port) = (TrafficPolicy::Local, Some(30_000));
         });
         put_rollout(&mut site, "default/s0", &[0], old_pods);
-        let probes = step(&site, &view, &mut memory, at(0)).probes;
+        let probes = full_step(&site, &view, &mut memory, at(0)).probes;
         view.proxy_answers = probes.into_iter().map(|probe| (probe, ProxyAnswer::NotYet)).collect();
         view.answered_by_others.extend(is_answered.then(|| (vip(0), node_name(1))));
 
         for (now, waits) in [(1999, true), (2000, is_long), (59_000, is_long), (60_000, false)] {
-            let decided = step(&site, &view, &mut memory, at(now));
+            let decided = full_step(&site, &view, &mut memory, at(now));
 
             let is_reported =
                 decided.announcements.report.withheld.iter().any(|why| why.message.contains("kube-proxy"));
@@ -158,7 +158,7 @@ fn in_layer2_a_shared_vip_waits_until_kube_proxy_serves_its_local_service() {
     let (mut site, mut memory) = (crate::serving::tests::sharing(site(1, 0), &holders), Memory::default());
     site.services.values_mut().for_each(|service| Arc::make_mut(service).health_check_node_port = Some(30_000));
 
-    let _ = step(&site, &view(), &mut memory, at(0));
+    let _ = full_step(&site, &view(), &mut memory, at(0));
 
     assert!(memory.waits_for_kube_proxy(vip(0)));
 }
@@ -186,7 +186,7 @@ fn an_owner_that_hands_over_reports_a_local_service_without_a_serving_pod() {
         view.owners.insert(vip(0), node_name(0));
         let mut memory = Memory { answering: [(vip(0), "eth0".into())].into(), ..Memory::default() };
 
-        let withheld = step(&site, &view, &mut memory, at(0)).announcements.report.withheld;
+        let withheld = full_step(&site, &view, &mut memory, at(0)).announcements.report.withheld;
         assert_eq!(withheld.iter().find(|why| why.service.is_some()).map(|why| why.reason.as_str()), expected);
     }
 }
@@ -197,8 +197,9 @@ fn a_node_without_network_leaves_its_vips_to_other_nodes_after_15_seconds() {
     let (mut site, mut view, mut memory) = (site(2, 4), view(), Memory::default());
     view.candidates.insert(node_name(1));
     view.owners = (0..4).map(|n| (vip(n), node_name(0))).collect();
-    let owned =
-        |site: &Snapshot, memory: &mut Memory, millis| step(site, &view, memory, at(millis)).announcements.layer2.len();
+    let owned = |site: &Snapshot, memory: &mut Memory, millis| {
+        full_step(site, &view, memory, at(millis)).announcements.layer2.len()
+    };
     assert_eq!(owned(&site, &mut memory, 0), 4);
 
     edit_node(&mut site, 0, |node| node.network_unavailable = true);
@@ -221,7 +222,7 @@ fn an_owner_answers_without_a_gap_when_its_service_becomes_local() {
     edit_service(&mut site, "s0", |service| {
         (service.traffic_policy, service.health_check_node_port) = (TrafficPolicy::Local, Some(30_000));
     });
-    let _ = step(&site, &view(), &mut memory, at(0));
+    let _ = full_step(&site, &view(), &mut memory, at(0));
 
     assert!(!memory.waits_for_kube_proxy(vip(0)));
 }
@@ -236,7 +237,7 @@ fn while_openelb_runs_a_node_counts_as_owner_only_on_a_lan_that_fits_into_a_ring
     put_service(&mut site, service("small", &[on_small_lan]));
     view.interfaces.by_name.insert("eth1".into(), interface("eth1", &["192.0.2.1/24"]));
 
-    let owners = step(&site, &view, &mut Memory::default(), at(0)).owners;
+    let owners = full_step(&site, &view, &mut Memory::default(), at(0)).owners;
 
     assert_eq!(owners.all().map(|(vip, _)| vip).collect::<Vec<_>>(), [on_small_lan]);
 }
@@ -247,7 +248,7 @@ fn while_openelb_runs_a_node_without_a_lan_does_not_count_as_owner() {
     site.openelb.push("DaemonSet".to_owned());
     let view = LocalView { interfaces: ironlb_model::Interfaces::default(), ..view() };
 
-    let owners = step(&site, &view, &mut Memory::default(), at(0)).owners;
+    let owners = full_step(&site, &view, &mut Memory::default(), at(0)).owners;
 
     assert_eq!(owners.all().count(), 0);
 }

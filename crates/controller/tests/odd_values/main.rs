@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use ironlb_announce::{Established, LocalView};
 use ironlb_controller_core::{Action, Limits, Memory};
-use ironlb_model::{IpFamily, ObjectRef, Prefix, Reducer, RoutingNumbers, ServiceId, Snapshot, Timestamp, WallTime};
+use ironlb_model::{IpFamily, ObjectRef, Prefix, RoutingNumbers, ServiceId, Snapshot, Timestamp, WallTime};
 use ironlb_nftables_rules::{ConnectionDraining, NodeProbes, Placement, ProxyMode, RuleInputs, RulePlan};
 use ironlb_testkit::{add_node, patched, patched_eip, site};
 use serde_json::{Value, from_value, json};
@@ -185,8 +185,12 @@ fn run_speaker(cluster: &Snapshot) -> SpeakerDecision {
         view.established.insert(peer.clone(), session);
     }
 
-    let step =
-        ironlb_announce::step(&snapshot.unreduced(), &view, &mut ironlb_announce::Memory::default(), Timestamp::ZERO);
+    let step = ironlb_announce::full_step(
+        &snapshot.unreduced(),
+        &view,
+        &mut ironlb_announce::Memory::default(),
+        Timestamp::ZERO,
+    );
     let mut routes = BTreeMap::new();
     for peer in cluster.bgp_peers.keys() {
         let sent = step.announcements.bgp.routes(peer, Some(local_address), &snapshot.nodes, &view.node);
@@ -199,7 +203,8 @@ fn run_speaker(cluster: &Snapshot) -> SpeakerDecision {
 fn plan_rules(snapshot: &ironlb_announce::FullSnapshot, view: &LocalView, step: &ironlb_announce::Step) -> RulePlan {
     let inputs = RuleInputs {
         snapshot: &snapshot.unreduced(),
-        placements: &Reducer::default().update(&snapshot.services, &snapshot.endpoints, Placement::of),
+        vips: &ironlb_announce::Vips::of(&snapshot.unreduced()),
+        placements: &Placement::of_all(&snapshot.services, &snapshot.endpoints, &mut Default::default()),
         is_current: true,
         last_contact: None,
         proxy_changed_at: None,
@@ -216,7 +221,7 @@ fn plan_rules(snapshot: &ironlb_announce::FullSnapshot, view: &LocalView, step: 
         numbers: RoutingNumbers::DEFAULT,
         draining: ConnectionDraining::Auto,
     };
-    inputs.plan()
+    inputs.plan(&mut Default::default())
 }
 
 fn address_of(cluster: &Snapshot, name: &str) -> Result<IpAddr> {

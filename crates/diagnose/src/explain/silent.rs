@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_ipam::Vip;
 use ironlb_model::{
-    Eip, Holders, IpFamily, Node, NodeName, NodeRank, Reason, ReducedEndpoints, Served, Service, Snapshot,
-    TrafficPolicy, WithheldVip,
+    Eip, Holders, IpFamily, Node, NodeName, NodeRank, Reason, Served, Service, Snapshot, TrafficPolicy, WithheldVip,
 };
 
 use crate::announcers::Announcers;
@@ -116,9 +115,7 @@ impl<'a> ObstacleSearch<'a> {
         protocol: Protocol,
     ) -> Self {
         let all = snapshot.services.values().filter(|one| one.vips(&snapshot.settings).any(|held| held == vip.address));
-        let endpoints_of = |one: &Service| snapshot.endpoints.get(&one.id).cloned().map(ReducedEndpoints::Nodes);
-        let all: Vec<_> = all.map(|one| (one.as_ref(), endpoints_of(one))).collect();
-        let served = all.iter().map(|(one, endpoints)| Served { service: one, endpoints: endpoints.as_ref() });
+        let served = all.map(|one| Served::unreduced(one, &snapshot.endpoints));
         let holders = Holders::new(IpFamily::of(vip.address), served.collect());
         // The command reads only the slices of one namespace.
         let may_be_hidden = holders.served.iter().any(|Served { service: other, endpoints }| {

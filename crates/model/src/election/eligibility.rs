@@ -5,58 +5,82 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::{
-    DrainCause, Endpoints, IpFamily, Node, NodeIndex, NodeName, NodeSet, Port, ReducedEndpoints, Service, ShortVec,
-    TrafficPolicy,
+    DrainCause, Endpoints, EndpointsMap, IpFamily, Node, NodeIndex, NodeName, NodeSet, Port, ReducedEndpoints, Service,
+    ShortVec, TrafficPolicy,
 };
 
 /// A holder of a vip.
-#[derive(Debug, Clone, Copy)]
-pub struct Served<'a> {
+#[derive(Debug, Clone, Eq)]
+pub struct Served {
     /// The Service.
-    pub service: &'a Service,
+    pub service: Arc<Service>,
     /// `None` if the Service has no EndpointSlice.
-    pub endpoints: Option<&'a ReducedEndpoints>,
+    pub endpoints: Option<Arc<ReducedEndpoints>>,
+}
+
+impl Served {
+    /// The holder with its complete endpoints.
+    #[must_use]
+    pub fn unreduced(service: &Arc<Service>, all: &EndpointsMap) -> Self {
+        let endpoints = all.get(&service.id).map(|all| Arc::new(ReducedEndpoints::Nodes(Arc::clone(all))));
+        Self { service: Arc::clone(service), endpoints }
+    }
+
+    /// See [`ReducedEndpoints::on_nodes`].
+    #[must_use]
+    pub fn on_nodes(&self) -> Option<&Endpoints> {
+        self.endpoints.as_ref()?.on_nodes()
+    }
+}
+
+/// A copy of the Service does not count. So a vip that a memo has kept has the allocation of the newest snapshot.
+impl PartialEq for Served {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.service, &other.service) && self.endpoints == other.endpoints
+    }
 }
 
 /// The Services that have one vip.
 ///
 /// Services with `Local` may have their pods on different nodes. Then the vip belongs on a node that serves all of
 /// them, or else the Services that have held it longest. A later Service never holds an older one on a bad node.
-#[derive(Debug)]
-pub struct Holders<'a> {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Holders {
     family: IpFamily,
     /// The Services for which the vip is announced, in the order in which they got it.
-    pub served: ShortVec<Served<'a>>,
+    pub served: ShortVec<Served>,
     /// Each other Service, an older one, and a port that both have.
-    pub clashes: Vec<(&'a Service, &'a Service, Port)>,
+    pub clashes: Vec<(Arc<Service>, Arc<Service>, Port)>,
     /// True if no endpoint is usable, and all Services have `ironlb.io/announce: Always`. Each node then serves the vip
     /// by itself.
     pub is_served_without_endpoints: bool,
 }
 
-impl<'a> Holders<'a> {
+impl Holders {
     /// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the
     /// same time, and users change ports. Then the Service that got the address first is served.
     #[must_use]
-    pub fn new(family: IpFamily, mut served: ShortVec<Served<'a>>) -> Self {
+    pub fn new(family: IpFamily, mut served: ShortVec<Served>) -> Self {
         let is_served_without_endpoints = served.iter().all(|Served { service, endpoints }| {
-            service.is_always_announced && !endpoints.is_some_and(|all| all.any_usable(family))
+            service.is_always_announced && !endpoints.as_ref().is_some_and(|all| all.any_usable(family))
         });
 
         let mut clashes = Vec::new();
         if served.len() > 1 {
             served.sort_by(|Served { service: a, .. }, Served { service: b, .. }| a.compare_allocation_time(b));
-            served.dedup_by_key(|Served { service, .. }| &service.id);
-            let mut users: BTreeMap<Port, &Service> = BTreeMap::new();
-            served.retain(|&Served { service, .. }| {
-                let clash = service.ports.iter().find_map(|port| Some((service, *users.get(port)?, *port)));
-                if clash.is_none() {
-                    users.extend(service.ports.iter().map(|port| (*port, service)));
-                }
-                clashes.extend(clash);
-                clash.is_none()
+            served.dedup_by(|one, other| one.service.id == other.service.id);
+            let mut users: BTreeMap<Port, Arc<Service>> = BTreeMap::new();
+            served.retain(|Served { service, .. }| {
+                let clash = service.ports.iter().find_map(|port| Some((Arc::clone(users.get(port)?), *port)));
+                let Some((older, port)) = clash else {
+                    users.extend(service.ports.iter().map(|port| (*port, Arc::clone(service))));
+                    return true;
+                };
+                clashes.push((Arc::clone(service), older, port));
+                false
             });
         }
         Self { family, served, clashes, is_served_without_endpoints }
@@ -80,11 +104,8 @@ impl<'a> Holders<'a> {
         self.served.len() > 1 && self.any_local()
     }
 
-    fn local_endpoints(&self) -> impl Iterator<Item = &'a Endpoints> {
-        self.served
-            .iter()
-            .filter(|served| is_local(served))
-            .filter_map(|Served { endpoints, .. }| (*endpoints)?.on_nodes())
+    fn local_endpoints(&self) -> impl Iterator<Item = &Endpoints> {
+        self.served.iter().filter(|served| is_local(served)).filter_map(Served::on_nodes)
     }
 
     /// True if [`Endpoints::is_replaced_on`] holds for one of the `Local` Services.
@@ -144,21 +165,18 @@ impl<'a> Holders<'a> {
     }
 
     /// Each Service with a usable endpoint, and the nodes on which a connection finds one. The oldest holder is first.
-    pub fn nodes_by_service<'n>(
-        &self,
-        nodes: &'n NodeIndex<'_>,
-    ) -> impl Iterator<Item = (&'a Service, Cow<'n, NodeSet>)> {
+    pub fn nodes_by_service<'n>(&self, nodes: &'n NodeIndex<'_>) -> impl Iterator<Item = (&Service, Cow<'n, NodeSet>)> {
         self.served.iter().filter_map(move |served @ Served { service, endpoints }| {
-            let endpoints = endpoints.filter(|all| all.any_usable(self.family))?;
+            let endpoints = endpoints.as_ref().filter(|all| all.any_usable(self.family))?;
             if !is_local(served) {
-                return Some((*service, Cow::Borrowed(&nodes.all)));
+                return Some((service.as_ref(), Cow::Borrowed(&nodes.all)));
             }
-            Some((*service, Cow::Owned(nodes.with_usable(endpoints.on_nodes()?, self.family))))
+            Some((service.as_ref(), Cow::Owned(nodes.with_usable(endpoints.on_nodes()?, self.family))))
         })
     }
 }
 
-fn is_local(Served { service, .. }: &Served<'_>) -> bool {
+fn is_local(Served { service, .. }: &Served) -> bool {
     service.traffic_policy == TrafficPolicy::Local
 }
 
@@ -302,8 +320,8 @@ mod tests {
         let local = Service { traffic_policy: TrafficPolicy::Local, ..service(&[]) };
         let always = Service { is_always_announced: true, ..local.clone() };
 
-        let local = Holders::new(IpFamily::V4, [Served { service: &local, endpoints: None }].into());
-        let always = Holders::new(IpFamily::V4, [Served { service: &always, endpoints: None }].into());
+        let local = Holders::new(IpFamily::V4, [Served { service: local.into(), endpoints: None }].into());
+        let always = Holders::new(IpFamily::V4, [Served { service: always.into(), endpoints: None }].into());
 
         assert!(local.are_local());
         assert!(local.any_local());

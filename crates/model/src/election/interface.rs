@@ -83,23 +83,23 @@ fn on_link<'n>(nics: &[Nic<'n>], target: IpAddr) -> Option<Nic<'n>> {
 
 /// How an Eip chooses interfaces.
 #[derive(Debug, PartialEq, Eq)]
-pub enum NicChoice<'a> {
+pub enum NicChoice {
     /// By the subnet of the vip.
     Any,
     /// One of these. The first is best.
-    Named(Vec<&'a InterfaceName>),
+    Named(Vec<InterfaceName>),
     /// The interface of the node's route to this address.
     CanReach(IpAddr),
 }
 
-impl<'a> NicChoice<'a> {
+impl NicChoice {
     /// The choice of this Eip.
     #[must_use]
-    pub fn of(eip: &'a Eip) -> Self {
+    pub fn of(eip: &Eip) -> Self {
         match (eip.named_interfaces(), &eip.interface) {
             ([], InterfaceChoice::CanReach(target)) => Self::CanReach(*target),
             ([], _) => Self::Any,
-            (names, _) => Self::Named(names.iter().collect()),
+            (names, _) => Self::Named(names.to_vec()),
         }
     }
 
@@ -115,7 +115,7 @@ impl<'a> NicChoice<'a> {
         let named = |name: &InterfaceName| nics.iter().find(|nic| nic.is_called(name) && nic.up).copied();
         match self {
             Self::Any => nics_that_are_up(nics),
-            Self::Named(names) => names.iter().filter_map(|name| named(name)).collect(),
+            Self::Named(names) => names.iter().filter_map(named).collect(),
             Self::CanReach(target) => {
                 routes.get(target).and_then(named).or_else(|| on_link(nics, *target)).into_iter().collect()
             }

@@ -15,8 +15,8 @@ use ironlb_model::{
     Timestamp, Transport, fnv,
 };
 
-use super::ring::Rings;
-use crate::{ConnectionDraining, OwnReport, RuleInputs};
+use super::{AllCarriers, Carriers, Rings};
+use crate::{ConnectionDraining, RuleInputs};
 
 /// The time between two rounds of probes.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -237,13 +237,13 @@ impl PathChecks {
 /// The vips of one Eip that arrive on one interface.
 struct VipGroup<'a> {
     eip: &'a Eip,
-    first: &'a Vip<'a>,
+    first: &'a Vip,
     /// The vips with their TCP ports. Nodes forward only TCP.
     targets: BTreeMap<&'a NamespaceName, Vec<SocketAddr>>,
 }
 
 impl<'a> VipGroup<'a> {
-    fn add_targets(&mut self, vip: &Vip<'a>) {
+    fn add_targets(&mut self, vip: &'a Vip) {
         for Served { service, .. } in &vip.holders.served {
             for port in service.ports.iter().filter(|port| port.transport == Transport::Tcp) {
                 let targets = self.targets.entry(&service.id.namespace).or_default();
@@ -266,13 +266,14 @@ impl<'a> VipGroup<'a> {
 fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
     let vips = inputs.vips_with_rules();
     let external = inputs.external_interfaces();
+    let carriers = AllCarriers::new(inputs);
 
     let mut paths = Vec::new();
     for family in IpFamily::ALL {
         let rings = Rings::new(inputs, &external, family);
-        let of_family = vips.iter().filter(|vip| IpFamily::of(vip.address) == family);
-        for ((_, interface), group) in group_vips(of_family, &rings) {
-            paths.extend(paths_of_group(&group, interface, &rings, inputs.report));
+        let of_family = vips.iter().copied().filter(|vip| IpFamily::of(vip.address) == family);
+        for ((_, interface), group) in group_vips(carriers.of(of_family), &rings) {
+            paths.extend(paths_of_group(&group, interface, &rings, inputs));
         }
     }
 
@@ -280,9 +281,10 @@ fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
     paths
 }
 
-/// The path to each neighbor on this interface that can be in a ring with this node. `own` is this node's report.
-fn paths_of_group(group: &VipGroup<'_>, interface: u32, rings: &Rings<'_>, own: &OwnReport) -> Vec<Path> {
-    let Some((_, lan)) = rings.lans_of(group.first).find(|(nic, _)| nic.index == interface) else { return Vec::new() };
+/// The path to each neighbor on this interface that can be in a ring with this node.
+fn paths_of_group(group: &VipGroup<'_>, interface: u32, rings: &Rings, inputs: &RuleInputs<'_>) -> Vec<Path> {
+    let own = inputs.report;
+    let Some(lan) = rings.lans_of(group.first).find(|lan| lan.nic.index == interface) else { return Vec::new() };
     if !rings.may_include(&own.node, group.eip, lan) {
         return Vec::new();
     }
@@ -290,13 +292,13 @@ fn paths_of_group(group: &VipGroup<'_>, interface: u32, rings: &Rings<'_>, own: 
     let has_own_rules = own.forwards.contains(&IpFamily::of(group.first.address));
     let targets = group.targets_in_turn();
     let mut paths = Vec::new();
-    for (neighbor, member) in lan.iter().filter(|(neighbor, _)| rings.may_include(neighbor, group.eip, lan)) {
-        let Some(own_address) = rings.own_address(member) else { continue };
+    for (neighbor, member) in lan.members.iter().filter(|(neighbor, _)| rings.may_include(neighbor, group.eip, lan)) {
+        let Some(own_address) = member.own_address(inputs) else { continue };
         paths.push(Path {
             eip: group.eip.name.clone(),
             interface,
             own_address,
-            neighbor: (*neighbor).clone(),
+            neighbor: neighbor.clone(),
             neighbor_address: member.address,
             has_rules: has_own_rules && member.forwards,
             targets: targets.clone(),
@@ -307,19 +309,22 @@ fn paths_of_group(group: &VipGroup<'_>, interface: u32, rings: &Rings<'_>, own: 
 
 /// Groups the vips by Eip and interface index. Vips without a TCP port, and BGP vips without a ring, are left out.
 fn group_vips<'a>(
-    vips: impl Iterator<Item = &'a Vip<'a>>,
-    rings: &Rings<'a>,
+    vips: impl Iterator<Item = (&'a Vip, Carriers)>,
+    rings: &Rings,
 ) -> BTreeMap<(&'a EipName, u32), VipGroup<'a>> {
     let mut groups = BTreeMap::new();
-    for vip in vips {
+    for (vip, carriers) in vips {
         let Some(eip) = vip.eip.as_deref() else { continue };
-        for (nic, lan) in rings.lans_of(vip) {
-            if !vip.in_layer2() && rings.is_too_large(vip, lan) {
+        for lan in rings.lans_of(vip) {
+            if !vip.in_layer2() && rings.is_too_large(vip, &carriers, lan) {
                 continue;
             }
 
-            let group =
-                groups.entry((&eip.name, nic.index)).or_insert(VipGroup { eip, first: vip, targets: BTreeMap::new() });
+            let group = groups.entry((&eip.name, lan.nic.index)).or_insert(VipGroup {
+                eip,
+                first: vip,
+                targets: BTreeMap::new(),
+            });
             group.add_targets(vip);
         }
     }

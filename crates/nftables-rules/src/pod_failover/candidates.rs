@@ -29,7 +29,7 @@ pub(super) struct Candidate<'a> {
 
 impl RuleInputs<'_> {
     /// The vips for which this node gets new connections, or may have open ones.
-    pub(super) fn vips_with_traffic(&self) -> Vec<Vip<'_>> {
+    pub(super) fn vips_with_traffic(&self) -> Vec<&Vip> {
         let own = self.step.owners.all().filter(|(_, node)| **node == self.report.node).map(|(vip, _)| vip);
         // A vip that this decision takes has no owner yet.
         let own: BTreeSet<IpAddr> = own.chain(self.step.elected.iter().copied()).collect();
@@ -52,12 +52,12 @@ pub(super) fn pods_on<'a>(node: &NodeName, candidates: &[Candidate<'a>]) -> Pods
     by_service
 }
 
-pub(super) fn candidates<'a>(vips: &[Vip<'a>], pods: &'a EndpointsMap) -> Vec<Candidate<'a>> {
+pub(super) fn candidates<'a>(vips: &[&'a Vip], pods: &'a EndpointsMap) -> Vec<Candidate<'a>> {
     let mut candidates = Vec::new();
     for vip in vips {
         let served = vip.holders.served.iter();
         candidates.extend(
-            served.filter_map(|&Served { service, .. }| Candidate::new(vip.address, service, pods.get(&service.id)?)),
+            served.filter_map(|Served { service, .. }| Candidate::new(vip.address, service, pods.get(&service.id)?)),
         );
     }
     candidates

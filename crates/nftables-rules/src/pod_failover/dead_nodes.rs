@@ -39,15 +39,10 @@ pub(crate) struct StartedProbes {
 }
 
 impl DeadNodes {
-    /// Takes a decision. Call it before each [`PodRules::new`](crate::PodRules::new).
+    /// Takes a decision or new pods. Call it before each [`PodRules::new`](crate::PodRules::new). At rest, it reads only
+    /// what has changed.
     pub fn update(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap, now: Timestamp) {
-        self.ping_targets = PingTargets::default();
         self.find_rebooted(inputs.incarnations, now);
-        self.update_pods(inputs, pods, now);
-    }
-
-    /// [`DeadNodes::update`] for the same `inputs` as the last time. At rest, it reads only the changed endpoints.
-    pub fn update_pods(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap, now: Timestamp) {
         self.has_new_death |= self.probed.set_lost(inputs.lost);
         let trust = Trust::of(inputs, now);
         self.trusted_until = inputs.last_contact.map(|at| at + TRUSTED_FOR).filter(|until| *until > now);
@@ -70,8 +65,10 @@ impl DeadNodes {
         let vips = if probed.is_empty() && self.outages().is_empty() { Vec::new() } else { inputs.vips_with_traffic() };
         let candidates = candidates(&vips, pods);
         self.probed.update(probed, &candidates, trust, now);
-        if !pinged.is_empty() {
-            self.ping_targets.set_pods(inputs, pods);
+        if pinged.is_empty() {
+            self.ping_targets = PingTargets::default();
+        } else {
+            self.ping_targets.update(inputs, pods);
         }
         self.pinged.update(&pinged, &self.ping_targets, inputs, &candidates, now);
         for (node, suspect) in &mut self.rebooted {

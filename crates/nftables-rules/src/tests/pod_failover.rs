@@ -137,9 +137,10 @@ impl Failure {
     }
 
     fn facts(&self) -> Facts {
-        let Decided { snapshot, step, report, .. } = self.node.decide();
+        let Decided { snapshot, vips, step, report, .. } = self.node.decide();
         let decision = RuleDecision {
             snapshot,
+            vips,
             interfaces: Arc::new(self.node.view.interfaces.clone()),
             is_current: self.node.is_current,
             last_contact: self.last_contact,

@@ -11,10 +11,10 @@ use proptest::prelude::*;
 use super::*;
 
 /// The number of a pod, its node, and whether it is ready or terminates.
-type Pod = (usize, u32, State);
+pub(super) type Pod = (usize, u32, State);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+pub(super) enum State {
     Ready,
     Starting,
     Terminating,
@@ -22,7 +22,7 @@ enum State {
 
 use State::{Ready, Starting, Terminating};
 
-fn put_pods(site: &mut FullSnapshot, name: &str, pods: &[Pod]) {
+pub(super) fn put_pods(site: &mut FullSnapshot, name: &str, pods: &[Pod]) {
     let endpoints = pods.iter().map(|&(pod, node, state)| Endpoint {
         ready: state == Ready,
         serving: state != Starting,
@@ -74,7 +74,7 @@ fn ordinary_pods_change_the_inputs_of_no_stage() {
     for (name, after, expected) in rows {
         let found = [false, true].map(|is_local| {
             let [old, new] = [BEFORE, after].map(|pods| node0([is_local; 2], false, [pods, BEFORE]).decide());
-            match (old.snapshot == new.snapshot, old == new) {
+            match (old.snapshot == new.snapshot, (old.placements, old.step) == (new.placements, new.step)) {
                 (false, _) => "decision",
                 (true, false) => "rules",
                 (true, true) => "",
@@ -108,18 +108,19 @@ fn check((is_local, [is_shared, is_layer2], [s0, s1], new_pods): Case, reader: u
         node.view.owners.insert(vip(0), node_name(0));
     }
 
-    let (mut reducer, mut memories) = (Reducer::default(), [Memory::default(), Memory::default()]);
+    let (mut memo, mut memories) = (ObjectsMemo::default(), [Memory::default(), Memory::default()]);
     // The wait for kube-proxy ends between two decisions on the same pods.
     for (pods, seconds) in [(&s0, 0), (&s0, 100), (&new_pods, 101), (&new_pods, 130)] {
         put_pods(&mut node.site, "s0", pods);
-        let reduced = Objects::new(&node.site, &node_name(reader), &mut reducer).reduced;
+        let Objects { reduced, vips, .. } = Objects::new(&node.site, &node_name(reader), &mut memo);
         let now = ironlb_testkit::seconds(seconds);
-        let on_reduced = step(&reduced, &node.view, &mut memories[0], now);
+        let on_reduced = full_step(&reduced, &node.view, &mut memories[0], now);
         let complete = node.site.unreduced();
-        prop_assert_eq!(&on_reduced, &step(&complete, &node.view, &mut memories[1], now));
-        let decided = Decided { step: (&on_reduced).into(), snapshot: reduced, ..node.decide() };
+        prop_assert_eq!(&on_reduced, &full_step(&complete, &node.view, &mut memories[1], now));
+        let decided = Decided { step: (&on_reduced).into(), snapshot: reduced, vips, ..node.decide() };
         let inputs = node.inputs(&decided);
-        prop_assert_eq!(inputs.plan(), RuleInputs { snapshot: &complete, ..inputs }.plan());
+        let on_complete = RuleInputs { snapshot: &complete, vips: &Vips::of(&complete), ..inputs };
+        prop_assert_eq!(inputs.plan(&mut PlanMemo::default()), on_complete.plan(&mut PlanMemo::default()));
     }
     Ok(())
 }
@@ -130,19 +131,6 @@ proptest! {
     #[test]
     fn reduced_endpoints_give_the_same_decision_and_rules(case in any_case()) {
         check(case, 0)?;
-    }
-
-    #[test]
-    fn change_of_pods_gives_the_same_pings_as_a_new_count((_, [is_shared, _], [s0, s1], new_pods) in any_case()) {
-        let mut node = node0([false; 2], is_shared, [&s0, &s1]);
-        let (decided, mut dead) = (node.decide(), DeadNodes::default());
-        dead.update(&node.inputs(&decided), &node.site.endpoints, Timestamp::ZERO);
-        let mut counted_again = dead.clone();
-
-        put_pods(&mut node.site, "s0", &new_pods);
-        dead.update_pods(&node.inputs(&decided), &node.site.endpoints, Timestamp::ZERO);
-        counted_again.update(&node.inputs(&decided), &node.site.endpoints, Timestamp::ZERO);
-        prop_assert_eq!(dead, counted_again);
     }
 }
 

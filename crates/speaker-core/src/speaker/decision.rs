@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Objects, Snapshot, Step, step};
+use ironlb_announce::{Snapshot, Step, Vips, step};
 use ironlb_model::Timestamp;
 
 use super::Speaker;
@@ -62,14 +62,15 @@ impl Speaker {
         if !self.lifecycle.announces() {
             return None;
         }
-        let Objects { reduced, pods } = self.objects.get()?.clone();
+        let objects = self.objects.get()?.clone();
 
-        let snapshot = self.delay_planned_move(reduced);
+        let snapshot = self.delay_planned_move(Arc::clone(&objects.reduced));
         let view = self.view(&snapshot);
         // An unhealthy node may reach only its own pods, so their nodes now matter with the policy `Cluster` too.
-        self.reads_pods = !view.unhealthy.is_empty();
-        let complete = self.reads_pods.then(|| snapshot.with_endpoints(pods.unreduced()));
-        let step = step(complete.as_ref().unwrap_or(&snapshot), &view, &mut self.memory, self.now);
+        self.pods_memo = (!view.unhealthy.is_empty()).then(|| self.pods_memo.take().unwrap_or_default());
+        let with_pods = self.pods_memo.as_mut().map(|memo| objects.vips_with_pods(memo));
+        let vips = with_pods.as_ref().unwrap_or(&objects.vips);
+        let step = step(&snapshot, vips, &view, &mut self.memory, &mut self.memo, self.now);
         self.schedule.record_decision(&snapshot, self.now);
         self.sessions = Some(Sessions::of(&step.announcements.bgp, &self.facts));
 
@@ -83,7 +84,7 @@ impl Speaker {
 
         let wake_at = step.wake_at;
         if self.lifecycle.reports() {
-            self.publish_decision(snapshot, step);
+            self.publish_decision(snapshot, objects.vips, step);
         }
         wake_at
     }
@@ -99,7 +100,7 @@ impl Speaker {
     }
 
     /// Gives the decision to the worker, for BGP, the nftables rules and the Speaker object.
-    fn publish_decision(&mut self, snapshot: Arc<Snapshot>, mut step: Step) {
+    fn publish_decision(&mut self, snapshot: Arc<Snapshot>, vips: Vips, mut step: Step) {
         let heard = self.heard_nodes(&snapshot);
         let mut report = self.report(&snapshot, &heard, &mut step.announcements);
         let kept =
@@ -119,6 +120,7 @@ impl Speaker {
         let is_restarting = bgp.kept.keys().any(|peer| !bgp.established.contains_key(peer));
         let decision = Decision {
             snapshot,
+            vips,
             interfaces: Arc::clone(self.interfaces.selected()),
             is_current: self.objects.current_since().is_some(),
             last_contact: self.facts.last_contact,

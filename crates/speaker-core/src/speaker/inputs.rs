@@ -38,7 +38,7 @@ impl Speaker {
         }
 
         let is_same =
-            |last: &Objects| last.reduced == objects.reduced && (!self.reads_pods || last.pods == objects.pods);
+            |last: &Objects| last.reduced == objects.reduced && (self.pods_memo.is_none() || last.pods == objects.pods);
         let needs_decision = !self.objects.get().is_some_and(is_same);
         self.objects.set_listed(objects, self.wall_time(self.now));
         self.follow_objects(needs_decision);

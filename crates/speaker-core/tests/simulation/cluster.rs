@@ -12,11 +12,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MissingProxyTables, Objects};
+use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MissingProxyTables, Objects, ObjectsMemo, Vips};
 use ironlb_membership::{Config, Hello, Keys, Notice, ObservationKind, Timing};
 use ironlb_model::{
-    EndpointsMap, HelloKey, HostFrame, Interfaces, IpFamily, MacAddr, NodeFaults, NodeName, ReducedEndpoints, Reducer,
-    SpeakerReport, SplitMix64, Timestamp,
+    EndpointsMap, HelloKey, HostFrame, Interfaces, IpFamily, MacAddr, NodeFaults, NodeName, SpeakerReport, SplitMix64,
+    Timestamp,
 };
 use ironlb_nftables_rules::ConnectionDraining;
 use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output, Speaker, WriteThrottle};
@@ -143,7 +143,7 @@ pub(crate) struct Process {
     decision: Option<Arc<Decision>>,
     rules: RulesThread,
     pods: EndpointsMap,
-    reducer: Reducer<ReducedEndpoints>,
+    memo: ObjectsMemo,
     facts: LocalFacts,
     proxy_tables: MissingProxyTables,
     /// Set while it waits for the lock. True if it asks for it.
@@ -610,7 +610,11 @@ impl Cluster {
             Message::Snapshot(snapshot) => {
                 process.decides_from = Some(self.now);
                 let snapshot = self.as_seen(node, snapshot);
-                let objects = Objects::new(&snapshot, &site::node_name(node), &mut self.processes[pid].reducer);
+                let objects = Objects::new(&snapshot, &site::node_name(node), &mut self.processes[pid].memo);
+                // The memos of the later stages check themselves in a debug build.
+                let fresh = Objects::new(&snapshot, &site::node_name(node), &mut ObjectsMemo::default());
+                assert_eq!(objects.reduced, fresh.reduced, "stale objects");
+                assert_eq!(objects.vips, Vips::of(&objects.reduced), "stale vips");
                 if std::mem::replace(&mut self.processes[pid].pods, objects.pods.clone()) != objects.pods {
                     self.update_rules(pid);
                 }
@@ -788,7 +792,7 @@ impl Cluster {
             valid_until: [None; 2],
             decision: None,
             pods: kept_snapshot.as_ref().map_or_default(|kept| kept.endpoints.clone()),
-            reducer: Reducer::default(),
+            memo: ObjectsMemo::default(),
             rules: RulesThread::new(self.draining),
             facts: LocalFacts {
                 can_reach: [CLUSTER, FRONT].map(|lan| (routed_target(lan), interface_name(lan))).into(),
@@ -809,7 +813,7 @@ impl Cluster {
             snapshot_at: self.now,
             decides_from: kept_snapshot.is_some().then_some(self.now + LIST_WAIT),
         });
-        let kept = kept_snapshot.map(|kept| Objects::new(&kept, &site::node_name(node), &mut Reducer::default()));
+        let kept = kept_snapshot.map(|kept| Objects::new(&kept, &site::node_name(node), &mut ObjectsMemo::default()));
         let kept = kept.map(|kept| Message::Input(Input::KeptSnapshot(kept).into()));
         let keys = Message::Keys(self.node(node).kept.1.clone());
         [Message::Interfaces, Message::Facts, keys]

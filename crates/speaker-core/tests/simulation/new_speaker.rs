@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Established, ExcludeLabel, FullSnapshot, Objects};
+use ironlb_announce::{Established, ExcludeLabel, FullSnapshot, Objects, ObjectsMemo};
 use ironlb_membership::{Config, Timing};
-use ironlb_model::{Chain, IpFamily, Peering, Policy, Reducer, Selector, Timestamp};
+use ironlb_model::{Chain, IpFamily, Peering, Policy, Selector, Timestamp};
 use ironlb_speaker_core::{Event, HandOver, Input, LocalFacts, MissingInput, Output, Speaker, StartFacts};
 
 use crate::cluster::REFRESH_PERIOD;
@@ -66,7 +66,7 @@ impl NewSpeaker {
     }
 
     fn objects(&self) -> Objects {
-        Objects::new(&self.site, &node_name(0), &mut Reducer::default())
+        Objects::new(&self.site, &node_name(0), &mut ObjectsMemo::default())
     }
 
     /// Passes the objects, and returns the outputs of the next minute.

@@ -7,11 +7,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MAX_OWNED, Objects};
+use ironlb_announce::{Boot, ExcludeLabel, FullSnapshot, MAX_OWNED, Objects, ObjectsMemo};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
-use ironlb_model::{
-    FrameKind, HelloKey, HostFrame, InterfaceName, MacAddr, NodeFaults, Reducer, Timestamp, TrafficPolicy,
-};
+use ironlb_model::{FrameKind, HelloKey, HostFrame, InterfaceName, MacAddr, NodeFaults, Timestamp, TrafficPolicy};
 use ironlb_speaker_core::{Decision, HandOver, Input, LocalFacts, Output};
 
 use crate::cluster::{REFRESH_PERIOD, key, with_first_key};
@@ -114,7 +112,7 @@ impl Lan {
         for (speaker, n) in self.speakers.iter_mut().zip(0..) {
             speaker.handle_input(
                 self.now,
-                Input::Snapshot(Objects::new(&snapshot, &node_name(n), &mut Reducer::default())),
+                Input::Snapshot(Objects::new(&snapshot, &node_name(n), &mut ObjectsMemo::default())),
             );
         }
     }
@@ -463,7 +461,7 @@ fn a_report_lists_some_vips_and_counts_all() {
 fn the_kept_snapshot_counts_after_five_seconds_and_until_the_watches_have_one() {
     let mut lan = Lan::new(0, Timing::default(), &site(1, 0));
     lan.speakers.push(Speaker::new(0, Timing::default(), ExcludeLabel::LastResort, "", lan.now));
-    let kept = Input::KeptSnapshot(Objects::new(&site(1, 1), &node_name(0), &mut Reducer::default()));
+    let kept = Input::KeptSnapshot(Objects::new(&site(1, 1), &node_name(0), &mut ObjectsMemo::default()));
 
     lan.speakers[0].handle_input(lan.now, kept.clone());
     lan.run(Duration::from_millis(4990), |lan| assert_eq!(lan.decisions, 0));

@@ -51,8 +51,8 @@ impl Worker {
 
         // A send fails if the loop has ended, and `run` learns that from the jobs.
         if let Some(snapshot) = snapshot {
-            let reduced_before = self.reducer.last();
-            let objects = Objects::new(&snapshot, &self.context.node, &mut self.reducer);
+            let reduced_before = self.memo.last().map_or_default(|last| last.reduced.endpoints.clone());
+            let objects = Objects::new(&snapshot, &self.context.node, &mut self.memo);
             // The rules get the pods first, so that no decision finds older ones there. If a decision follows, the pods
             // are stored without waking the rules, so one plan covers both. During a pod failover, each change wakes them.
             let rules = &self.context.rules;

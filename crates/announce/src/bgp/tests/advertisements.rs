@@ -160,7 +160,7 @@ fn an_aggregate_follows_its_least_lowered_vip() {
 
     for Row { replaced, is_drained, prepends } in rows {
         let mut plan = decided(&site).bgp;
-        for (route, is_pod_replaced) in plan.vips.values_mut().zip(replaced) {
+        for (route, is_pod_replaced) in plan.vips.values_mut().map(Arc::make_mut).zip(replaced) {
             (route.is_local, route.is_drained, route.is_pod_replaced) = (true, is_drained, is_pod_replaced);
         }
 

@@ -10,7 +10,7 @@ use ironlb_model::{
 
 use crate::bgp::*;
 use crate::site::{edit_eip, edit_service, ip, node_name, router, site, vip};
-use crate::{Announcements, Established, ProxyAnswer, step};
+use crate::{Announcements, Established, LocalView, Memory, ProxyAnswer, full_step};
 
 pub(super) fn local_config() -> LocalBgpConfig {
     LocalBgpConfig {
@@ -70,7 +70,7 @@ pub(super) fn at(seconds: u64) -> Timestamp {
 }
 
 pub(super) fn decide_for(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timestamp) -> Announcements {
-    step(snapshot, view, memory, now).announcements
+    full_step(snapshot, view, memory, now).announcements
 }
 
 pub(super) fn advertisers(snapshot: &Snapshot, nodes: u32) -> BTreeSet<u32> {
@@ -117,7 +117,7 @@ pub(super) fn end_of_wait(
 ) -> u64 {
     let mut now = at(0);
     loop {
-        let decided = step(site, &view, memory, now);
+        let decided = full_step(site, &view, memory, now);
         if decided.announcements.bgp.vips.contains_key(&vip(0)) {
             return now.since(at(0)).as_secs();
         }

@@ -14,7 +14,7 @@ use crate::site::{
     edit_eip, edit_node, edit_service, endpoint, filled_and_trimmed, interfaces, ip, node_name, put_service, service,
     site,
 };
-use crate::{Established, ExcludeLabel, LocalView, Memory, Snapshot, step};
+use crate::{Established, ExcludeLabel, LocalView, Memory, Snapshot, full_step};
 
 const NODES: u32 = 4;
 const VIPS: [&str; 2] = ["10.0.0.1", "2001:db8:1::1"];
@@ -136,7 +136,7 @@ fn put_both(snapshot: &mut Snapshot, nodes: &BTreeSet<u32>) {
 fn establish(fabric: &mut Fabric, up: &[(bool, BTreeSet<IpFamily>)]) {
     let mut up = up.iter().cycle();
     for (n, view) in (0..).zip(&mut fabric.views) {
-        let plan = step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp;
+        let plan = full_step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp;
         for (name, spec) in &plan.sessions {
             let Some((true, accepted)) = up.next() else { continue };
             let families = spec.families.keys().copied().filter(|family| accepted.contains(family)).collect();
@@ -161,7 +161,7 @@ fn establish(fabric: &mut Fabric, up: &[(bool, BTreeSet<IpFamily>)]) {
 fn vips_by_router(fabric: &Fabric) -> BTreeMap<String, BTreeSet<IpAddr>> {
     let mut vips_by_router: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
     for view in &fabric.views {
-        let plan = step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp;
+        let plan = full_step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp;
         assert!(plan.vips.values().all(|route| route.withdraw_at.is_none()), "nothing was advertised before");
         for (name, established) in &view.established {
             let router = established.router.id.to_string();
@@ -196,7 +196,7 @@ proptest! {
             let [both, layer2, bgp] = protocols.map(|protocols| {
                 let mut snapshot = fabric.snapshot.clone();
                 edit_eip(&mut snapshot, |eip| (eip.announcement, eip.bgp_enabled) = (protocols.0, protocols.1.then_some(true)));
-                step(&snapshot, &view, &mut fabric.memory.clone(), NOW).announcements
+                full_step(&snapshot, &view, &mut fabric.memory.clone(), NOW).announcements
             });
             prop_assert_eq!(both.layer2, layer2.layer2);
             prop_assert_eq!(both.candidacies, layer2.candidacies);
@@ -214,7 +214,7 @@ proptest! {
     fn trimmed_values_are_enough(fabric in any_fabric()) {
         for view in &fabric.views {
             let decided = filled_and_trimmed(&fabric.snapshot)
-                .map(|snapshot| step(&snapshot, view, &mut fabric.memory.clone(), NOW));
+                .map(|snapshot| full_step(&snapshot, view, &mut fabric.memory.clone(), NOW));
             prop_assert_eq!(&decided[0], &decided[1]);
         }
     }

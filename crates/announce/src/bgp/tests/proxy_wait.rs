@@ -107,7 +107,7 @@ proptest! {
                 edit_service(snapshot, "s0", |service| service.traffic_policy = policy);
             }
 
-            let step = step(&asks, &view, &mut memory, now);
+            let step = full_step(&asks, &view, &mut memory, now);
             let is_advertised = step.announcements.bgp.vips.contains_key(&vip(0));
             let may = decide_for(&asks_nothing, &view, &mut other_memory, now).bgp.vips.contains_key(&vip(0));
 

@@ -26,9 +26,9 @@ fn vip_of_a_deleted_eip_keeps_its_last_settings() {
     let mut site = site(1, 1);
     edit_eip(&mut site, |e| e.announcement = Announcement::Vip);
     let mut memory = Memory::default();
-    let seen = crate::step(&site, &view(0, 1), &mut memory, NOW);
+    let seen = crate::full_step(&site, &view(0, 1), &mut memory, NOW);
     site.eips.clear();
-    let found = crate::step(&site, &view(0, 1), &mut memory, NOW).announcements;
+    let found = crate::full_step(&site, &view(0, 1), &mut memory, NOW).announcements;
     assert_eq!(found.layer2[&vip(0)], seen.announcements.layer2[&vip(0)]);
     assert_eq!(found.interfaces, ["eth0".into()].into(), "speakers still hear each other there");
     assert_eq!(decide_at(0, 1, &site).withheld.get(&vip(0)), Some(&WithholdCause::NoPool), "the Eip was never seen");

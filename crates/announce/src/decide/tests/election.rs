@@ -254,12 +254,12 @@ fn preference_orders_healthy_nodes_and_replaces_no_owner() {
 fn an_owner_that_is_drained_just_after_the_switch_from_openelb_offers_its_vip() {
     let (mut site, mut memory) = (site(2, 1), Memory::default());
     site.openelb.push("DaemonSet".to_owned());
-    let _ = crate::step(&site, &view(0, 2), &mut memory, NOW);
+    let _ = crate::full_step(&site, &view(0, 2), &mut memory, NOW);
     site.openelb.clear();
     let view = LocalView { owners: [(vip(0), node_name(0))].into(), ..view(0, 2) };
 
     edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Annotation));
-    let found = crate::step(&site, &view, &mut memory, NOW).announcements;
+    let found = crate::full_step(&site, &view, &mut memory, NOW).announcements;
 
     assert_eq!(found.candidacies[&vip(0)].1, Candidacy::HandsOver);
 }

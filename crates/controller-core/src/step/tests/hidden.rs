@@ -65,8 +65,8 @@ fn vips_of_speaker(site: &Snapshot) -> Vec<(IpAddr, bool)> {
     seen.services = trimmed.map(|service| (service.id.clone(), Arc::new(service))).collect();
     let seen = seen.map_reports(|report| report.into());
     let seen = seen.unreduced();
-    let vips = ironlb_announce::vips(&seen, &ironlb_announce::Memory::default());
-    vips.iter().map(|vip| (vip.address, vip.is_new)).collect()
+    let vips = ironlb_announce::Vips::of(&seen).all;
+    vips.values().map(|vip| (vip.address, vip.is_new)).collect()
 }
 
 fn addresses_of_speaker(site: &Snapshot) -> Vec<IpAddr> {

@@ -228,7 +228,7 @@ impl TestCluster {
             let targets = ironlb_announce::can_reach_targets(&seen, self.last_step.as_ref());
             self.view.can_reach = targets.into_iter().map(|target| (target, self.layout.interface())).collect();
 
-            let step = ironlb_announce::step(&seen.unreduced(), &self.view, &mut self.speaker, seconds(self.now));
+            let step = ironlb_announce::full_step(&seen.unreduced(), &self.view, &mut self.speaker, seconds(self.now));
             self.probe_and_claim(&step.announcements);
             self.report(step.announcements.report.clone());
             self.last_step = Some(step);

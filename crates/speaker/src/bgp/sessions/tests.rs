@@ -1,7 +1,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ironlb_announce::{LocalView, Memory, step};
+use ironlb_announce::{LocalView, Memory, full_step};
 use ironlb_bgp::bfd;
 use ironlb_bgp_proto::codec::Notification;
 use ironlb_bgp_proto::{BfdUse, Down, DownReason};
@@ -40,7 +40,7 @@ fn own() -> NodeName {
 fn decided(snapshot: &Snapshot) -> Step {
     let candidates = (0..3).map(site::node_name).collect();
     let view = LocalView { candidates, ..LocalView::new(own()) };
-    step(snapshot, &view, &mut Memory::default(), Timestamp::ZERO + Duration::from_secs(100))
+    full_step(snapshot, &view, &mut Memory::default(), Timestamp::ZERO + Duration::from_secs(100))
 }
 
 fn plan(snapshot: &Snapshot) -> BgpPlan {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_announce::{LocalView, Memory, step};
+use ironlb_announce::{LocalView, Memory, full_step};
 use ironlb_lab::Network;
 use ironlb_model::{
     Advertisement, Announcement, Asn, BgpConf, BgpPeer, Eip, FamilySettings, IpFamily, LocalBgpConfig, Neighbor,
@@ -28,7 +28,7 @@ pub(super) fn read(file: &str) -> Result<Policy> {
 pub(super) fn routes(network: &Network, file: &str) -> Result<BTreeSet<Route>> {
     let snapshot = cluster(network, read(file)?)?.unreduced();
     let view = LocalView { candidates: snapshot.nodes.keys().cloned().collect(), ..LocalView::new(site::node_name(0)) };
-    let decision = step(&snapshot, &view, &mut Memory::default(), Timestamp::ZERO).announcements;
+    let decision = full_step(&snapshot, &view, &mut Memory::default(), Timestamp::ZERO).announcements;
     ensure!(decision.withheld.is_empty(), "{:?}", decision.withheld);
 
     let mut routes = BTreeSet::new();
