@@ -45,7 +45,7 @@ pub(crate) fn update_waits(
 
     // Few decisions have a wait.
     let candidates = LazyCell::new(|| Candidates::with_restarting(common));
-    for vip in vips.values() {
+    for vip in vips.values().filter(|vip| vip.has_local_service) {
         // A vip that is announced already, perhaps by the previous speaker, does not wait.
         let state_of = |address: SocketAddr| {
             let is_announced = memory.advertised.contains(&vip.address) || memory.answering.contains_key(&vip.address);

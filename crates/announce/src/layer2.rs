@@ -189,8 +189,8 @@ impl<'a> Round<'a> {
         }
 
         // An owner answers until the elected node has claimed the vip.
-        let still_answers = elected.is_some() && self.memory.answering.contains_key(&vip.address);
-        if is_elected || is_kept_without_route || still_answers {
+        let still_answers = || elected.is_some() && self.memory.answering.contains_key(&vip.address);
+        if vip.has_local_service && (is_elected || is_kept_without_route || still_answers()) {
             let causes = without_pod_on(&self.view.node, vip, is_elected);
             self.decision.to_report.extend(causes.into_iter().map(|cause| (vip.address, cause)));
         }

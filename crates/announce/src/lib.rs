@@ -72,6 +72,7 @@ pub use departure::why_handed_over;
 pub use drain::{Drain, drain};
 pub use forwarding::{blocked_paths, other_proxy};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
+pub use holder_index::{HolderIndex, HolderMap};
 pub use inputs::{Objects, ObjectsMemo, PodsMemo, without_pod_interfaces};
 pub use interface::addresses_without_subnet;
 pub use ip_forwarding::IpForwarding;
@@ -85,7 +86,7 @@ pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
 pub use step::{Step, can_reach_targets, full_step, step};
-pub use vips::{Vip, VipMap, Vips, awaited};
+pub use vips::{Vip, VipMap, Vips};
 
 /// The cluster as a speaker's decision sees it.
 pub type Snapshot = ironlb_model::Snapshot<ironlb_model::SpeakerSummary, ironlb_model::ReducedMap>;

@@ -10,7 +10,7 @@ use crate::common::Common;
 use crate::decide::{DecisionMemo, Inputs, decide_on};
 use crate::owners::Owners;
 use crate::takeover::{Takeover, possibly_answered_here};
-use crate::vips::{VipMap, Vips, awaited};
+use crate::vips::{Vip, VipMap, Vips};
 use crate::{Announcements, FullSnapshot, LocalView, Memory, ProxyProbe, Snapshot, health, kube_proxy};
 
 /// The result of [`step()`]: the whole desired state of this node, which replaces that of the last round.
@@ -48,7 +48,7 @@ pub fn step(
     memo: &mut DecisionMemo,
     now: Timestamp,
 ) -> Step {
-    let vips = vips.with_deleted_eips(memory.vips.as_ref(), snapshot);
+    let (awaited, vips) = (&vips.awaited, vips.with_deleted_eips(memory.vips.as_ref(), snapshot));
     health::remember_reallocations(&vips, view, memory, now);
     memory.vips = Some(vips.clone());
     remember_node_conditions(snapshot, memory, now);
@@ -66,7 +66,7 @@ pub fn step(
     remember_routes(&announcements, memory);
     memory.sessions.clone_from(&announcements.bgp.sessions);
 
-    let owners = update_owners(&vips, &announcements, snapshot, view, memory, now);
+    let owners = update_owners(&vips, awaited, &announcements, snapshot, view, memory, now);
     announcements.report.recently_owned =
         owners.all().filter(|(_, node)| **node == view.node).map(|(vip, _)| vip).collect();
 
@@ -100,6 +100,7 @@ fn can_reach_target(eip: &Eip) -> Option<IpAddr> {
 
 fn update_owners(
     vips: &VipMap,
+    awaited: &[Vip],
     decided: &Announcements,
     snapshot: &Snapshot,
     view: &LocalView,
@@ -113,7 +114,7 @@ fn update_owners(
         )
     } else {
         let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
-        let awaited = possibly_answered_here(awaited(snapshot, vips).iter(), &decided.interfaces, snapshot, view);
+        let awaited = possibly_answered_here(awaited.iter(), &decided.interfaces, snapshot, view);
         before.updated(vips, &awaited, view, now)
     };
     Arc::clone(memory.owners.insert(Arc::new(owners)))

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Announcement, ConflictDetection, Difference, Eip, Holders, IpFamily, Memo, NodeName, Pools, Served, Service,
-    SharedMap, ShortVec, is_subnet,
+    Announcement, ConflictDetection, Difference, Eip, Holders, IpFamily, Memo, NodeName, Pools, ReducedEndpoints,
+    Served, Service, SharedMap, ShortVec, TrafficPolicy, is_subnet,
 };
 
 use crate::Snapshot;
@@ -24,6 +24,8 @@ pub struct Vip {
     /// The Service that got the address first.
     pub service: Arc<Service>,
     pub holders: Holders,
+    /// True if one of the served Services has the policy `Local`. It spares most passes a look at the Services.
+    pub has_local_service: bool,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub eip: Option<Arc<Eip>>,
     /// True if the snapshot has no Eip for the address.
@@ -60,6 +62,9 @@ pub struct Vips {
     pub all: VipMap,
     /// The Services of each address, even if it is not a vip.
     pub holders: HolderMap,
+    /// The addresses that become vips when another load balancer hands them over, in order. They get only connection
+    /// draining.
+    pub awaited: Arc<[Vip]>,
 }
 
 impl Vips {
@@ -88,32 +93,28 @@ impl Vips {
 /// Lists the vips of one snapshot after another.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct VipsMemo {
-    index: HolderIndex,
+    index: HolderIndex<ReducedEndpoints>,
     vips: Memo<Snapshot, IpAddr, ShortVec<Served>, (), Vip>,
 }
 
 impl VipsMemo {
     pub(crate) fn update(&mut self, snapshot: &Snapshot) -> Vips {
-        let (holders, common) = (self.index.update(snapshot), without_vips(snapshot));
+        let (holders, common) = (self.index.update(snapshot, &snapshot.endpoints), without_vips(snapshot));
         let finder = Finder::new(&common);
         let all = self.vips.update(&common, &holders, &SharedMap::default(), |address, holders, _| {
             finder.vip_of(*address, holders, None)
         });
-        Vips { all, holders }
+        Vips { awaited: awaited(snapshot, &all, &finder), all, holders }
     }
 }
 
-/// The addresses that become vips when another load balancer hands them over, in order. They get only connection
-/// draining.
-#[must_use]
-pub fn awaited(snapshot: &Snapshot, vips: &VipMap) -> Vec<Vip> {
+fn awaited(snapshot: &Snapshot, vips: &VipMap, finder: &Finder<'_>) -> Arc<[Vip]> {
     let mut holders: BTreeMap<IpAddr, ShortVec<Served>> = BTreeMap::new();
     for (address, service) in snapshot.foreign_addresses().filter(|(address, _)| !vips.contains_key(address)) {
         let endpoints = snapshot.endpoints.get(&service.id).cloned();
         holders.entry(address).or_default().push(Served { service: Arc::clone(service), endpoints });
     }
 
-    let finder = LazyCell::new(|| Finder::new(snapshot));
     let awaited = holders.iter().filter_map(|(address, holders)| finder.vip_of(*address, holders, None));
     // The others never become vips: ironlb takes over neither a node's address nor one that no Eip can allocate.
     awaited
@@ -159,6 +160,7 @@ impl<'a> Finder<'a> {
             address,
             service: Arc::clone(service),
             eip: known_eip.or_else(|| reconstruct_deleted_eip(snapshot, service, address, is_new).map(Arc::new)),
+            has_local_service: holders.served.iter().any(|one| one.service.traffic_policy == TrafficPolicy::Local),
             outlives_eip: current_eip.is_none(),
             is_new,
             node: nodes.get(&address).copied().cloned(),

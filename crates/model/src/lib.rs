@@ -105,7 +105,7 @@ pub use service::{
     Transport,
 };
 pub use settings::{SelectionRule, ServiceSelection, Settings};
-pub use shared_map::{Difference, SharedMap};
+pub use shared_map::{Difference, SharedMap, join};
 pub use snapshot::{EndpointsMap, ServiceMap, Snapshot};
 pub use speaker::{
     BgpReport, BlockedPath, CONFLICT_EXPIRY, Interface, Interfaces, LanReport, MAX_CONFLICTS, ReportedConflict,

@@ -191,7 +191,7 @@ fn first_key<K, V>(chunk: &Chunk<K, V>) -> Option<&K> {
 }
 
 /// Each key of two sorted lists once, with its values in both.
-pub(crate) fn join<'a, K: Ord + 'a, A, B>(
+pub fn join<'a, K: Ord + 'a, A, B>(
     left: impl Iterator<Item = (&'a K, A)>,
     right: impl Iterator<Item = (&'a K, B)>,
 ) -> impl Iterator<Item = (&'a K, Option<A>, Option<B>)> {

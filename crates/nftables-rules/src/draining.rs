@@ -7,7 +7,7 @@ mod paths;
 mod probes;
 mod ring;
 
-pub(crate) use self::carriers::{AllCarriers, Carriers};
+pub(crate) use self::carriers::{Carriers, RecentOwners};
 pub use self::lost_addresses::LostAddresses;
 pub(crate) use self::moves::Moves;
 pub use self::paths::PathChecks;

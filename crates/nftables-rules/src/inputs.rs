@@ -120,13 +120,16 @@ impl<'a> RuleInputs<'a> {
 
     /// The vips for pod failover and for the checks of paths.
     pub(crate) fn vips_with_rules(&self) -> Vec<&'a Vip> {
-        if self.waits_for_openelb() { Vec::new() } else { self.vips_of_cluster() }
+        if self.waits_for_openelb() {
+            return Vec::new();
+        }
+        let all = self.vips.all.values().map(AsRef::as_ref);
+        all.filter(|vip| !self.may_be_of_other_host(vip.address, vip.node.is_some())).collect()
     }
 
-    /// Leaves out the vips that may belong to another host: those in conflict, in no Eip, or on a node.
-    pub(crate) fn vips_of_cluster(&self) -> Vec<&'a Vip> {
-        let all = self.vips.all.values().map(AsRef::as_ref);
-        all.filter(|vip| vip.node.is_none() && !self.step.of_other_hosts.contains(&vip.address)).collect()
+    /// A vip may belong to another host if it is in conflict, in no Eip, or the address of a node.
+    pub(crate) fn may_be_of_other_host(&self, vip: IpAddr, is_on_node: bool) -> bool {
+        is_on_node || self.step.of_other_hosts.contains(&vip)
     }
 
     /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may

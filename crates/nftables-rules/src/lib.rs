@@ -23,6 +23,7 @@ mod own_step;
 mod placement;
 mod plan;
 mod pod_failover;
+mod vip_services;
 
 pub use draining::{LostAddresses, NodeProbes, PathChecks};
 pub use inputs::{ConnectionDraining, Incarnations, LostNodes, OwnReport, ProxyMode, RuleInputs};

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_announce::{Announcements, Owners, Step, WithholdCause};
-use ironlb_model::{ExcludeLabel, InterfaceName, Peering, Prefix, ReturnPath};
+use ironlb_model::{ExcludeLabel, InterfaceName, Peering, Prefix, ReturnPath, join};
 
 /// The part of a [`Step`] that the rules read.
 ///
@@ -14,12 +14,7 @@ use ironlb_model::{ExcludeLabel, InterfaceName, Peering, Prefix, ReturnPath};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnStep {
     pub(crate) owners: Arc<Owners>,
-    /// The vips that this node should own in Layer 2. Sorted.
-    pub(crate) elected: Vec<IpAddr>,
-    /// The vips that this node announces, or may get by a failover in Layer 2.
-    pub(crate) announceable: Arc<BTreeSet<IpAddr>>,
-    /// The vips that this node advertises by BGP. Sorted.
-    pub(crate) routed: Vec<IpAddr>,
+    pub(crate) vips: Arc<OwnVips>,
     /// The vips that may belong to another host, because they are in conflict or in no Eip.
     pub(crate) of_other_hosts: BTreeSet<IpAddr>,
     /// The interfaces for Layer 2, and the others on which packets of clients arrive.
@@ -30,6 +25,17 @@ pub struct OwnStep {
     pub(crate) aggregates: Vec<Prefix>,
     pub(crate) return_paths: Vec<ReturnPath>,
     pub(crate) exclude_label: ExcludeLabel,
+}
+
+/// The vips that this node announces, or may get by a failover. Each list is sorted.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct OwnVips {
+    /// The vips that this node should own in Layer 2.
+    pub(crate) elected: Vec<IpAddr>,
+    /// The vips that this node may get by a failover in Layer 2.
+    standing_by: Vec<IpAddr>,
+    /// The vips that this node advertises by BGP.
+    pub(crate) routed: Vec<IpAddr>,
 }
 
 impl From<&Step> for OwnStep {
@@ -48,9 +54,11 @@ impl From<&Step> for OwnStep {
 
         Self {
             owners: Arc::clone(&step.owners),
-            elected: layer2.keys().copied().collect(),
-            announceable: Arc::new(layer2.keys().chain(bgp.vips.keys()).copied().chain(standing_by).collect()),
-            routed: bgp.vips.keys().copied().collect(),
+            vips: Arc::new(OwnVips {
+                elected: layer2.keys().copied().collect(),
+                standing_by,
+                routed: bgp.vips.keys().copied().collect(),
+            }),
             of_other_hosts,
             interfaces: interfaces.iter().chain(arrivals.keys()).cloned().collect(),
             peerings: bgp.sessions.values().map(|session| session.peering.clone()).collect(),
@@ -58,5 +66,23 @@ impl From<&Step> for OwnStep {
             return_paths: gateways.paths.clone(),
             exclude_label: step.exclude_label,
         }
+    }
+}
+
+impl OwnVips {
+    fn lists(&self) -> [&[IpAddr]; 3] {
+        [&self.routed, &self.elected, &self.standing_by]
+    }
+
+    pub(crate) fn contains(&self, vip: IpAddr) -> bool {
+        self.lists().iter().any(|vips| vips.binary_search(&vip).is_ok())
+    }
+
+    /// The vips that have joined or left one of the lists.
+    pub(crate) fn changed_since<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = &'a IpAddr> {
+        let entries = |vips: &'a [IpAddr]| vips.iter().map(|vip| (vip, ()));
+        let pairs = self.lists().into_iter().zip(older.lists()).filter(|(new, old)| new != old);
+        let all = pairs.flat_map(move |(new, old)| join(entries(new), entries(old)));
+        all.filter(|(_, new, old)| new != old).map(|(vip, ..)| vip)
     }
 }

@@ -1,14 +1,8 @@
 //! What the plan of all rules reads of the pods, beyond what the decision gets.
 
-use std::ptr;
-use std::sync::Arc;
-
-use ironlb_announce::Vip;
 use ironlb_model::{
     Endpoints, EndpointsMap, IpFamily, Memo, NodeName, Service, ServiceId, ServiceMap, ShortVec, TrafficPolicy,
 };
-
-use crate::RuleInputs;
 
 /// What [`Placement::of_all`] has computed for the last pods.
 pub type PlacementMemo = Memo<(), ServiceId, Service, Endpoints, Placement>;
@@ -39,28 +33,5 @@ impl Placement {
 
     pub(crate) fn has_local_pod_on(&self, node: &NodeName) -> bool {
         self.nodes.binary_search(node).is_ok()
-    }
-}
-
-/// The placements by the addresses of their Services in memory, which a vip shares with its snapshot. A lookup by name
-/// for each vip would take about a quarter of the time of a plan.
-pub(crate) struct Placements<'a>(Vec<(*const Service, &'a Arc<Placement>)>);
-
-impl<'a> Placements<'a> {
-    pub(crate) fn new(inputs: &RuleInputs<'a>) -> Self {
-        let all = inputs.placements.beside(&inputs.snapshot.services);
-        let mut all: Vec<_> =
-            all.filter_map(|(service, placement)| Some((ptr::from_ref(service), placement?))).collect();
-        all.retain(|(_, placement)| ***placement != Placement::default());
-        all.sort_unstable_by_key(|(service, _)| *service);
-        Self(all)
-    }
-
-    /// Those of the served Services of this vip. Empty placements are left out.
-    pub(crate) fn of(&self, vip: &Vip) -> impl Iterator<Item = &'a Arc<Placement>> {
-        vip.holders.served.iter().filter_map(|served| {
-            let position = self.0.binary_search_by_key(&Arc::as_ptr(&served.service), |(service, _)| *service).ok()?;
-            Some(self.0[position].1)
-        })
     }
 }

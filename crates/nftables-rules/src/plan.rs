@@ -5,13 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_announce::{Vip, awaited, other_proxy};
+use ironlb_announce::{Vip, other_proxy};
 use ironlb_model::{
     AddressRange, Closed, Hop, Interface, InterfaceName, IpFamily, Memo, Pool, Prefix, Rejected, Replies, Rules,
     Served, is_link_local,
 };
 
-use crate::draining::{AllCarriers, Carriers, Rings, VipHops};
+use crate::draining::{Carriers, RecentOwners, Rings, VipHops};
+use crate::vip_services::{VipServices, VipServicesMemo};
 use crate::{ConnectionDraining, MAX_ELEMENTS, ProxyMode, RuleInputs};
 
 /// All nftables rules that this node should have.
@@ -31,11 +32,21 @@ pub struct RulePlan {
     pub other_proxy: Option<&'static str>,
 }
 
-/// The hops of each vip in the last plan, by family. An empty one changes no plan.
+/// What the last plan has computed for each vip. An empty one changes no plan.
 #[derive(Debug, Default)]
-pub struct PlanMemo(BTreeMap<IpFamily, HopMemo>);
+pub struct PlanMemo {
+    services: VipServicesMemo,
+    hops: BTreeMap<IpFamily, HopMemo>,
+}
 
 type HopMemo = Memo<Rings, IpAddr, Vip, Carriers, VipHops>;
+
+/// A vip that gets rules. Most passes read only `address` and `services`.
+struct Row<'a> {
+    address: IpAddr,
+    vip: &'a Vip,
+    services: &'a VipServices,
+}
 
 impl RulePlan {
     /// The IPv6 vips for which the table `reject` drops a Router Advertisement, if the kernel has this table in the
@@ -65,21 +76,25 @@ impl RuleInputs<'_> {
     /// Computes the rules, except those of pod failover. This reads all Services, so do not call it
     /// in the thread that sends hellos.
     #[must_use]
-    pub fn plan(&self, PlanMemo(memos): &mut PlanMemo) -> RulePlan {
-        let (vips, awaited) = (self.vips_of_cluster(), awaited(self.snapshot, &self.vips.all));
-        let awaited: Vec<&Vip> = awaited.iter().collect();
-        let carriers = AllCarriers::new(self);
+    pub fn plan(&self, memo: &mut PlanMemo) -> RulePlan {
+        let (services, owners) = (memo.services.update(self), RecentOwners::new(self));
         let mut plan = RulePlan { other_proxy: self.proxy_blocking_handover(), ..RulePlan::default() };
 
         for family in IpFamily::ALL {
-            let (vips, awaited) = (of_family(&vips, family), of_family(&awaited, family));
+            let all = self.vips.all.iter().zip(services.values()).filter(|((vip, _), _)| IpFamily::of(**vip) == family);
+            let all = all.map(|((address, vip), services)| Row { address: *address, vip, services });
+            let vips =
+                Vec::from_iter(all.filter(|row| !self.may_be_of_other_host(row.address, row.services.is_on_node)));
+            let awaited = Vec::from_iter(self.vips.awaited.iter().filter(|one| IpFamily::of(one.address) == family));
             if vips.is_empty() && awaited.is_empty() {
-                memos.remove(&family);
+                memo.hops.remove(&family);
                 continue;
             }
-            let mut rules = self.rules_for_vips(vips, family, &carriers, memos.entry(family).or_default(), &mut plan);
+
+            let mut rules =
+                self.rules_for_vips(&vips, family, &owners, memo.hops.entry(family).or_default(), &mut plan);
             if !awaited.is_empty() {
-                self.add_awaited(&mut rules, awaited, family, &carriers, &mut plan);
+                self.add_awaited(&mut rules, &awaited, family, &owners, &mut plan);
             }
             plan.rules.insert(family, if self.waits_for_openelb() { only_forwarding(rules) } else { rules });
         }
@@ -88,9 +103,9 @@ impl RuleInputs<'_> {
 
     fn rules_for_vips(
         &self,
-        vips: &[&Vip],
+        vips: &[Row<'_>],
         family: IpFamily,
-        carriers: &AllCarriers<'_>,
+        owners: &RecentOwners<'_>,
         memo: &mut HopMemo,
         plan: &mut RulePlan,
     ) -> Rules {
@@ -107,7 +122,8 @@ impl RuleInputs<'_> {
         let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();
         let rings = forwards.then(|| Rings::new(self, &external, family));
         let hops = rings.as_ref().map(|rings| {
-            let details = carriers.of(vips.iter().copied()).map(|(vip, carriers)| (vip.address, carriers));
+            let mut carriers_of = owners.carriers_in_order();
+            let details = vips.iter().map(|row| (row.address, carriers_of(row.address, row.services)));
             let all = memo.update_with_listed(rings, &self.vips.all, details, |_, vip, carriers| {
                 Some(rings.hops_of(vip, carriers?))
             });
@@ -115,18 +131,19 @@ impl RuleInputs<'_> {
             all.iter().for_each(|(vip, found)| plan.add_rings(*vip, found, &mut hops));
             hops
         });
-        let is_retried = |vip: &&&Vip| carriers.placements.of(vip).any(|placement| placement.retried.contains(&family));
-        let retried = vips.iter().filter(is_retried).map(|vip| vip.address);
+        let retried = vips.iter().filter(|row| row.services.is_retried).map(|row| row.address);
+        let refusing = Vec::from_iter(vips.iter().filter(|row| row.services.refuses_clients).map(|row| row.vip));
         Rules {
             interfaces: external.iter().map(|nic| nic.index).collect(),
-            sources: allowed_sources(vips),
+            sources: allowed_sources(&refusing),
             hops,
             neighbors: rings.iter().flat_map(Rings::addresses).collect(),
             retried: (self.proxy == ProxyMode::Netfilter).then(|| retried.collect()),
             echo_address: first_address(&external, family),
             rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
             // Also with an old snapshot, because an outage of the API server must not open a Service.
-            closed: closed_ports(vips).map(|closed| Closed { interfaces: self.client_interfaces(&external), ..closed }),
+            closed: closed_ports(&refusing)
+                .map(|closed| Closed { interfaces: self.client_interfaces(&external), ..closed }),
             replies: self.replies(family),
             vips: addresses,
             ..Rules::default()
@@ -139,7 +156,7 @@ impl RuleInputs<'_> {
         rules: &mut Rules,
         awaited: &[&Vip],
         family: IpFamily,
-        carriers: &AllCarriers<'_>,
+        owners: &RecentOwners<'_>,
         plan: &mut RulePlan,
     ) {
         let external = self.interfaces_before_hand_over();
@@ -148,7 +165,9 @@ impl RuleInputs<'_> {
         rules.sources.extend(allowed_sources(awaited));
         if let Some(hops) = &mut rules.hops {
             let rings = Rings::new(self, &external, family);
-            for (one, carriers) in carriers.of(awaited.iter().copied()) {
+            let mut carriers_of = owners.carriers_in_order();
+            for one in awaited {
+                let carriers = carriers_of(one.address, &VipServices::of(one, |id| self.placements.get(id)));
                 plan.add_rings(one.address, &rings.hops_of(one, &carriers), hops);
             }
             rules.neighbors.extend(rings.addresses());
@@ -171,7 +190,7 @@ impl RuleInputs<'_> {
     fn proxy_blocking_handover(&self) -> Option<&'static str> {
         let drains = self.draining != ConnectionDraining::Never;
         let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
-        let owns_vips = !self.step.elected.is_empty();
+        let owns_vips = !self.step.vips.elected.is_empty();
         if drains && is_cordoned && owns_vips { other_proxy(self.interfaces) } else { None }
     }
 
@@ -227,12 +246,6 @@ impl RuleInputs<'_> {
         // A node without kube-proxy may be the router to the node that serves the vip.
         Rejected { aggregates, open_ports, open_addresses, drops_returned: self.proxy != ProxyMode::Unknown }
     }
-}
-
-/// `vips` is sorted, so the IPv4 addresses come first.
-fn of_family<'s, 'v>(vips: &'s [&'v Vip], family: IpFamily) -> &'s [&'v Vip] {
-    let (ipv4, ipv6) = vips.split_at(vips.partition_point(|vip| vip.address.is_ipv4()));
-    family.choose(ipv4, ipv6)
 }
 
 /// The rules while OpenELB runs. Speakers notice its removal at different times, and the first one already needs the

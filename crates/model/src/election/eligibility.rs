@@ -12,13 +12,13 @@ use crate::{
     ShortVec, TrafficPolicy,
 };
 
-/// A holder of a vip.
-#[derive(Debug, Clone, Eq)]
-pub struct Served {
+/// A holder of a vip. `E` is what the reader knows of its endpoints.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Served<E = ReducedEndpoints> {
     /// The Service.
     pub service: Arc<Service>,
     /// `None` if the Service has no EndpointSlice.
-    pub endpoints: Option<Arc<ReducedEndpoints>>,
+    pub endpoints: Option<Arc<E>>,
 }
 
 impl Served {
@@ -33,13 +33,6 @@ impl Served {
     #[must_use]
     pub fn on_nodes(&self) -> Option<&Endpoints> {
         self.endpoints.as_ref()?.on_nodes()
-    }
-}
-
-/// A copy of the Service does not count. So a vip that a memo has kept has the allocation of the newest snapshot.
-impl PartialEq for Served {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.service, &other.service) && self.endpoints == other.endpoints
     }
 }
 

@@ -117,7 +117,7 @@ fn announced(inputs: &RuleInputs<'_>) -> BTreeMap<IpAddr, Spread> {
     let owned = step.owners.owned_by(&report.node);
     let mut announced: BTreeMap<_, _> =
         owned.map(|vip| (vip, Spread { is_owned: true, ..Spread::default() })).collect();
-    if step.routed.is_empty() {
+    if step.vips.routed.is_empty() {
         return announced;
     }
 
@@ -126,7 +126,7 @@ fn announced(inputs: &RuleInputs<'_>) -> BTreeMap<IpAddr, Spread> {
     let mut by_eip = BTreeMap::new();
     for (service, endpoints) in snapshot.endpoints.beside(&snapshot.services) {
         let pods = endpoints.and_then(|all| all.on_nodes()).filter(|_| service.traffic_policy == TrafficPolicy::Local);
-        for vip in service.addresses().filter(|vip| step.routed.binary_search(vip).is_ok()) {
+        for vip in service.addresses().filter(|vip| step.vips.routed.binary_search(vip).is_ok()) {
             let index = pools.eip_of(vip, &service.id);
             let eip = index.map_or(&deleted_eip, |index| pools.eip(index));
             let advertisers = by_eip.entry(index).or_insert_with(|| Advertisers::of(eip, inputs));

@@ -15,7 +15,8 @@ use ironlb_model::{
     Timestamp, Transport, fnv,
 };
 
-use super::{AllCarriers, Carriers, Rings};
+use super::{Carriers, RecentOwners, Rings};
+use crate::vip_services::VipServices;
 use crate::{ConnectionDraining, RuleInputs};
 
 /// The time between two rounds of probes.
@@ -266,13 +267,16 @@ impl<'a> VipGroup<'a> {
 fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
     let vips = inputs.vips_with_rules();
     let external = inputs.external_interfaces();
-    let carriers = AllCarriers::new(inputs);
+    let owners = RecentOwners::new(inputs);
+    let mut carriers_of = owners.carriers_in_order();
 
     let mut paths = Vec::new();
     for family in IpFamily::ALL {
         let rings = Rings::new(inputs, &external, family);
         let of_family = vips.iter().copied().filter(|vip| IpFamily::of(vip.address) == family);
-        for ((_, interface), group) in group_vips(carriers.of(of_family), &rings) {
+        let of_family =
+            of_family.map(|vip| (vip, carriers_of(vip.address, &VipServices::of(vip, |id| inputs.placements.get(id)))));
+        for ((_, interface), group) in group_vips(of_family, &rings) {
             paths.extend(paths_of_group(&group, interface, &rings, inputs));
         }
     }

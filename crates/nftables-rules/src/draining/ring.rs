@@ -198,7 +198,7 @@ impl Rings {
 
     /// True if clients can reach a pod through this node, also one that terminates.
     fn serves(&self, node: &NodeName, vip: &Vip, carriers: &Carriers) -> bool {
-        if vip.holders.are_local() && !carriers.placements.iter().any(|placement| placement.has_local_pod_on(node)) {
+        if vip.holders.are_local() && !carriers.local_pods.iter().any(|placement| placement.has_local_pod_on(node)) {
             return false;
         }
         match (&vip.eip, self.nodes.get(node)) {

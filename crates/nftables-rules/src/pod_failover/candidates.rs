@@ -32,7 +32,7 @@ impl RuleInputs<'_> {
     pub(super) fn vips_with_traffic(&self) -> Vec<&Vip> {
         let own = self.step.owners.all().filter(|(_, node)| **node == self.report.node).map(|(vip, _)| vip);
         // A vip that this decision takes has no owner yet.
-        let own: BTreeSet<IpAddr> = own.chain(self.step.elected.iter().copied()).collect();
+        let own: BTreeSet<IpAddr> = own.chain(self.step.vips.elected.iter().copied()).collect();
 
         let mut vips = self.vips_with_rules();
         vips.retain(|vip| own.contains(&vip.address) || (vip.in_bgp() && !self.step.peerings.is_empty()));

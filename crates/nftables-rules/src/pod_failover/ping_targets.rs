@@ -1,13 +1,13 @@
 //! Which nodes are worth pings: those with a usable pod of a Service for which this node could choose another pod.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ironlb_model::{Endpoints, EndpointsMap, MapPair, NodeName, Service, ServiceId, Settings, Transport};
 
 use super::candidates::Candidate;
 use crate::RuleInputs;
+use crate::own_step::OwnVips;
 
 /// A Service with pods on more nodes causes no pings. Chosen: one node then has under 2 % of its connections.
 const MAX_NODES: usize = 50;
@@ -18,7 +18,7 @@ struct Counted {
     settings: Settings,
     services: MapPair<ServiceId, Service, Endpoints>,
     /// A node that gets a vip by a failover needs earlier replies, so those vips count too.
-    vips: Arc<BTreeSet<IpAddr>>,
+    vips: Arc<OwnVips>,
 }
 
 /// Like a [`Memo`](ironlb_model::Memo), this is no state.
@@ -48,7 +48,7 @@ impl PingTargets {
         let new = Counted {
             settings: snapshot.settings.clone(),
             services: MapPair::new(&snapshot.services, pods),
-            vips: Arc::clone(&step.announceable),
+            vips: Arc::clone(&step.vips),
         };
         let mut old = std::mem::take(&mut self.counted);
         if old.settings != new.settings || old.services.main.is_empty() {
@@ -57,7 +57,7 @@ impl PingTargets {
 
         let mut changed: Vec<_> = new.services.changes(&old.services).collect();
         if !Arc::ptr_eq(&old.vips, &new.vips) {
-            let holders = old.vips.symmetric_difference(&new.vips).filter_map(|vip| vips.holders.get(vip));
+            let holders = new.vips.changed_since(&old.vips).filter_map(|vip| vips.holders.get(vip));
             let ids = holders.flat_map(|holders| holders.iter()).map(|one| &one.service.id);
             changed.extend(ids.map(|id| (id, new.services.get(id))));
             changed.sort_by_key(|(id, _)| *id);
@@ -81,7 +81,7 @@ impl Counted {
     /// Each node with a usable pod, once for each vip of the Service that is worth pings.
     fn nodes_of<'a>(&'a self, service: &'a Service, endpoints: &'a Endpoints) -> impl Iterator<Item = &'a NodeName> {
         let has_port = service.ports.iter().any(|port| port.transport != Transport::Sctp);
-        let vips = service.vips(&self.settings).filter(move |vip| has_port && self.vips.contains(vip));
+        let vips = service.vips(&self.settings).filter(move |vip| has_port && self.vips.contains(*vip));
         let candidates = vips.filter_map(|vip| Candidate::new(vip, service, endpoints));
         candidates
             .filter(|one| (2..=MAX_NODES).contains(&one.usable_nodes().count()))

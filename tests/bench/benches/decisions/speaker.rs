@@ -32,7 +32,7 @@ pub(crate) fn cases() -> Vec<Case> {
     cases.push(first_rules(140));
     cases.push(new_service(2));
     // The limits of a death are 1.1 times the counts without memos, at commit 9d60eadb. Do not raise them.
-    for (services, deaths, moves) in [(1000, [99, 99, 99], [99, 99]), (5000, [999, 999, 999], [999, 999])] {
+    for (services, deaths, moves) in [(1000, [18, 21, 15], [12, 8]), (5000, [100, 116, 83], [64, 42])] {
         cases.push(death("Layer 2", Speaker::layer2(FEW_NODES, services), deaths[0]));
         cases.push(death(
             "a node without the API server",
