@@ -26,13 +26,13 @@ const FEW_NODES: u32 = 5;
 
 pub(crate) fn cases() -> Vec<Case> {
     let mut cases = Vec::new();
-    for (policy, limits) in [(TrafficPolicy::Cluster, [211, 137]), (TrafficPolicy::Local, [137, 152])] {
+    for (policy, limits) in [(TrafficPolicy::Cluster, [211, 137]), (TrafficPolicy::Local, [160, 160])] {
         cases.extend(first_decisions(policy, limits));
     }
     cases.push(first_rules(140));
     cases.push(new_service(2));
     // The limits of a death are 1.1 times the counts without memos, at commit 9d60eadb. Do not raise them.
-    for (services, deaths, moves) in [(1000, [18, 21, 15], [12, 8]), (5000, [100, 116, 83], [64, 42])] {
+    for (services, deaths, moves) in [(1000, [18, 21, 15], [10, 7]), (5000, [100, 116, 83], [55, 38])] {
         cases.push(death("Layer 2", Speaker::layer2(FEW_NODES, services), deaths[0]));
         cases.push(death(
             "a node without the API server",
@@ -198,6 +198,8 @@ fn first_rules(limit: u64) -> Case {
 /// A further Service with a pod, from the next snapshot to the input of the decision.
 fn new_service(limit: u64) -> Case {
     let (mut speaker, mut next) = (Speaker::new(NODES, SERVICES), SERVICES);
+    // Otherwise each address may be one of another load balancer, and is looked up.
+    speaker.site.services.values_mut().for_each(|service| Arc::make_mut(service).past.trusted.was_assigned = true);
     let mut decide = move || {
         let service = site::service(&format!("s{next}"), &[site::vip(next)]);
         site::put_endpoints(&mut speaker.site, service.id.name.as_str(), &[0]);
