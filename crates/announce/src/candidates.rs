@@ -11,7 +11,7 @@ use ironlb_model::{
     NodeName, NodeRank, NodeSet, Preference, Role, SpeakerSummary, Timestamp,
 };
 
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::data_path::{DataPaths, Scope};
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::NodeHealth;

@@ -8,7 +8,7 @@ use ironlb_model::{Candidacy, InterfaceName, SpeakerReport, Timestamp, WithheldV
 
 use crate::bgp::{self, BgpDecision, BgpPlan, RouteMemo};
 use crate::candidates::{Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::layer2::{self, Layer2Decision, Layer2Spec};
 use crate::report::report;
 use crate::reporter::reports_for;

@@ -18,7 +18,7 @@ pub(crate) use self::judgment::Judgment;
 use self::rules::{EipRules, Owner};
 use crate::WithholdCause;
 use crate::candidates::Candidates;
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::interface::wired_nics;
 use crate::vips::Vip;
 

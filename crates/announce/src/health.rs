@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 use ironlb_model::{Carrier, Difference, Health, IpFamily, NodeName, NodeSet, Served, Timestamp};
 
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::vips::{Vip, VipMap};
 use crate::{LocalView, Memory};
 

@@ -10,7 +10,7 @@ use crate::Snapshot;
 /// The holders of each address of ironlb, sorted by name.
 pub type HolderMap<E = ReducedEndpoints> = SharedMap<IpAddr, ShortVec<Served<E>>>;
 
-/// Turns the changes of Services into changes of addresses. Like a [`Memo`](ironlb_model::Memo), it is no state.
+/// Turns the changes of Services into changes of addresses. Like a [`Memo`](ironlb_model::Memo), it is only a cache.
 #[derive(Debug, Clone, Default)]
 pub struct HolderIndex<E> {
     settings: Settings,

@@ -157,10 +157,35 @@ fn has_address(nic: &Interface) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ironlb_model::{Asn, BgpPeer, InterfaceChoice, Peering};
+    use ironlb_model::{Asn, BgpPeer, InterfaceChoice, Peering, ResourceVersion};
 
     use super::*;
-    use crate::site::{edit_eip, interface, site};
+    use crate::site::{edit_eip, eip, interface, ip, node_name, site, vip};
+
+    #[test]
+    fn write_of_a_status_changes_no_vip_unless_the_list_of_addresses_is_needed() {
+        for (name, used, overlaps, is_needed) in [
+            ("usual", vip(0), false, false),
+            ("outside the Eip", ip("192.0.2.1"), false, true),
+            ("overlap", vip(0), true, true),
+        ] {
+            let (mut site, mut memo) = (ironlb_testkit::site::site(1, 1), ObjectsMemo::default());
+            if overlaps {
+                site.eips.insert("second".into(), Arc::new(eip("second", "10.0.0.0/24")));
+            }
+            let [before, after] = [1, 2].map(|version| {
+                let eip = Arc::make_mut(site.eips.get_mut(&EipName::from("pool")).unwrap());
+                eip.version = ResourceVersion(version);
+                eip.status.used.insert(used, [ServiceId::new("default", &format!("s{version}"))].into());
+                Objects::new(&site, &node_name(0), &mut memo).vips.all
+            });
+
+            assert_eq!(before.differences(&after).count(), usize::from(is_needed), "{name}");
+            // Otherwise the comparison of each vip would read the whole list.
+            let [old, new] = [before, after].map(|vips| vips[&vip(0)].eip.as_ref().unwrap().version);
+            assert_eq!(old != new, is_needed, "{name}");
+        }
+    }
 
     #[test]
     fn only_a_veth_that_nothing_reads_is_left_out() {

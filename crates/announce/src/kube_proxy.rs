@@ -17,7 +17,7 @@ use std::time::Duration;
 use ironlb_model::{Eip, Endpoints, IpFamily, Node, Served, Timestamp, TrafficPolicy};
 
 use crate::candidates::{Candidate, Candidates};
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::memory::Proxied;
 use crate::vips::{Vip, VipMap};
 use crate::{LocalView, Memory, ProxyAnswer, ProxyProbe};

@@ -3,7 +3,7 @@
 //! The main steps, by module:
 //! - `inputs`: what a decision gets of the pods;
 //! - `holder_index`, `vips`: which vips exist, and their protocol;
-//! - `common`: the inputs that are the same for all vips;
+//! - `common_inputs`: the inputs that are the same for all vips;
 //! - `candidates`, `interface`, `health`, `eligibility`: which nodes may announce a vip, and why another node may not;
 //! - `standing`, `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
@@ -34,7 +34,7 @@ mod bgp;
 mod boot;
 mod candidates;
 mod cause;
-mod common;
+mod common_inputs;
 mod data_path;
 mod decide;
 mod departure;

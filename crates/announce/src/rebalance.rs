@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use ironlb_model::{NodeName, NodeSet, ServiceId, Snapshot, Timestamp};
 
 use crate::candidates::Candidates;
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::elect::best_of;
 use crate::eligibility::Judge;
 use crate::vips::{Vip, VipMap, Vips};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ironlb_model::{Candidacy, InterfaceName, Memo, NodeName, NodeSet};
 
 use crate::candidates::Candidates;
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::elect::VipCandidates;
 use crate::eligibility::Judge;
 use crate::vips::Vip;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, ExcludeLabel, InterfaceChoice, NodeName, Timestamp};
 
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::decide::{DecisionMemo, Inputs, decide_on};
 use crate::owners::Owners;
 use crate::takeover::{Takeover, possibly_answered_here};

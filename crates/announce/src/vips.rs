@@ -11,7 +11,7 @@ use ironlb_model::{
 };
 
 use crate::Snapshot;
-use crate::common::without_vips;
+use crate::common_inputs::without_vips;
 use crate::holder_index::{HolderIndex, HolderMap};
 
 /// Vips by their addresses.
@@ -77,7 +77,8 @@ impl Vips {
     /// The vips for a decision. A vip outlives its Eip, with the settings that it had in the `last` decision.
     pub(crate) fn with_deleted_eips(&self, last: Option<&VipMap>, snapshot: &Snapshot) -> VipMap {
         let (mut vips, finder) = (self.all.clone(), LazyCell::new(|| Finder::new(snapshot)));
-        // Such a vip differs from the listed one in each decision.
+        // The list knows no deleted Eip. So a vip that has the settings of one differs from its entry there, or lacks an
+        // entry, and the differences include it in each decision.
         for Difference { key, old, new } in last.into_iter().flat_map(|last| self.all.differences(last)) {
             if new.is_none_or(|vip| vip.outlives_eip)
                 && let Some(last_eip) = old.and_then(|vip| vip.eip.as_ref())

@@ -50,8 +50,8 @@ impl<K: Ord, A, B> Default for MapPair<K, A, B> {
 
 /// The last inputs of a function, and its result `V` for each key `K`.
 ///
-/// The inputs are a [`MapPair`] of `A` and `B`, and `C`, which is common to all keys. A memo is no state: an empty one
-/// gives the same results.
+/// The inputs are a [`MapPair`] of `A` and `B`, and `C`, which is common to all keys. A memo is only a cache: an empty
+/// one gives the same results.
 #[derive(Debug, Clone)]
 pub struct Memo<C, K: Ord, A, B, V> {
     common: Option<C>,

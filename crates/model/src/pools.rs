@@ -121,11 +121,13 @@ impl<'a> Pools<'a> {
     /// The Eips without the parts of their statuses that change neither their order nor [`Pools::eip_of`].
     pub fn trimmed_eips(&self) -> impl Iterator<Item = Eip> {
         self.eips.iter().map(|eip| {
-            let mut trimmed = Eip { version: ResourceVersion(0), ..Eip::clone(eip) };
+            let mut trimmed = Eip::clone(eip);
             let EipStatus { mut used, mut conditions, .. } = std::mem::take(&mut trimmed.status);
             used.retain(|address, _| !self.overlaps.is_empty() || self.spanning(*address).is_none());
             conditions.retain(|one| [ACCEPTED, Reason::EipOverlap.name()].contains(&one.kind.as_str()));
-            Eip { status: EipStatus { used, conditions, ..EipStatus::default() }, ..trimmed }
+            // A speaker compares the Eip of each vip with the last one. The version ends that comparison before the list.
+            let version = if used.is_empty() { ResourceVersion(0) } else { eip.version };
+            Eip { version, status: EipStatus { used, conditions, ..EipStatus::default() }, ..trimmed }
         })
     }
 

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use ironlb_announce::{Vip, other_proxy};
 use ironlb_model::{
     AddressRange, Closed, Hop, Interface, InterfaceName, IpFamily, Memo, Pool, Prefix, Rejected, Replies, Rules,
-    Served, is_link_local,
+    Served, is_link_local, join,
 };
 
 use crate::draining::{Carriers, RecentOwners, Rings, VipHops};
@@ -81,8 +81,9 @@ impl RuleInputs<'_> {
         let mut plan = RulePlan { other_proxy: self.proxy_blocking_handover(), ..RulePlan::default() };
 
         for family in IpFamily::ALL {
-            let all = self.vips.all.iter().zip(services.values()).filter(|((vip, _), _)| IpFamily::of(**vip) == family);
-            let all = all.map(|((address, vip), services)| Row { address: *address, vip, services });
+            let all = join(self.vips.all.iter(), services.iter()).filter(|(vip, ..)| IpFamily::of(**vip) == family);
+            let all = all
+                .filter_map(|(address, vip, services)| Some(Row { address: *address, vip: vip?, services: services? }));
             let vips =
                 Vec::from_iter(all.filter(|row| !self.may_be_of_other_host(row.address, row.services.is_on_node)));
             let awaited = Vec::from_iter(self.vips.awaited.iter().filter(|one| IpFamily::of(one.address) == family));

@@ -11,7 +11,7 @@ use super::identity::{default_conf, rack_of};
 use super::routers::Routers;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::elect::best_of;
 use crate::eligibility::{Judge, Judgment};
 use crate::kube_proxy::LONGEST_WAIT;

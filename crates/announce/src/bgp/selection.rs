@@ -10,7 +10,7 @@ use super::advertised::{Judged, RouteJudge, VipRoute, VipState};
 use super::sessions::SessionSpec;
 use crate::WithholdCause;
 use crate::candidates::Candidates;
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::decide::Inputs;
 use crate::vips::Vip;
 

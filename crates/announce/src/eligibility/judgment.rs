@@ -9,7 +9,7 @@ use ironlb_model::{Eip, NodeSet};
 use super::rules::{EipRules, Owner, Passing, Rule};
 use crate::WithholdCause;
 use crate::candidates::Candidates;
-use crate::common::Common;
+use crate::common_inputs::Common;
 use crate::reporter::reports_for;
 use crate::serving::unserved;
 use crate::vips::Vip;

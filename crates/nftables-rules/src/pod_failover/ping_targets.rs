@@ -21,7 +21,7 @@ struct Counted {
     vips: Arc<OwnVips>,
 }
 
-/// Like a [`Memo`](ironlb_model::Memo), this is no state.
+/// Like a [`Memo`](ironlb_model::Memo), this is only a cache.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct PingTargets {
     counted: Counted,
@@ -43,6 +43,7 @@ impl PingTargets {
         }
     }
 
+    /// For each Service that a change touches, subtracts what it counted before, and adds what it counts now.
     fn count_changes(&mut self, inputs: &RuleInputs<'_>, pods: &EndpointsMap) {
         let RuleInputs { snapshot, vips, step, .. } = inputs;
         let new = Counted {
@@ -51,6 +52,7 @@ impl PingTargets {
             vips: Arc::clone(&step.vips),
         };
         let mut old = std::mem::take(&mut self.counted);
+        // A first count reads all Services anyway, so it need not look for the vips that have changed.
         if old.settings != new.settings || old.services.main.is_empty() {
             (old, self.counts) = (Counted { vips: Arc::clone(&new.vips), ..Counted::default() }, BTreeMap::new());
         }
