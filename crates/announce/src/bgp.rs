@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use ironlb_model::{Policy, SharedMap, Timestamp};
 
-use crate::decide::Inputs;
+use crate::decision_inputs::Inputs;
 use crate::{Snapshot, WithholdCause};
 pub(crate) use advertised::VipRoute;
 pub use identity::BgpIdentity;

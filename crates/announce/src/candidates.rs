@@ -16,10 +16,8 @@ use crate::data_path::{DataPaths, Scope};
 use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::NodeHealth;
 use crate::interface::{own_nics, reported_nics};
+use crate::local_view::Sessions;
 use crate::{LocalView, Memory, Snapshot, WithholdCause};
-
-/// The families of some sessions, by the name of the BgpPeer.
-pub(crate) type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
 
 /// True if one of the sessions can carry the vips of an Eip and family.
 pub(crate) fn carries(sessions: &Sessions, eip: &Eip, family: IpFamily) -> bool {

@@ -8,13 +8,13 @@ use ironlb_model::{Candidacy, InterfaceName, SpeakerReport, Timestamp, WithheldV
 
 use crate::bgp::{self, BgpDecision, BgpPlan, RouteMemo};
 use crate::candidates::{Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
-use crate::common_inputs::Common;
+use crate::decision_inputs::Inputs;
 use crate::layer2::{self, Layer2Decision, Layer2Spec};
 use crate::report::report;
 use crate::reporter::reports_for;
 use crate::return_path::{Arrivals, arrivals, ipv4_session_interfaces};
 use crate::standing::StandingMemo;
-use crate::vips::{Vip, VipMap};
+use crate::vips::Vip;
 use crate::{Gateways, LocalView, Memory, Snapshot, WithholdCause, health};
 
 /// What this node announces, and why it does not announce the rest. It is the main part of a [`Step`](crate::Step).
@@ -61,22 +61,10 @@ pub struct DecisionMemo {
     bgp: RouteMemo,
 }
 
-/// All that one decision reads.
-#[derive(Clone, Copy)]
-pub(crate) struct Inputs<'a> {
-    pub(crate) vips: &'a VipMap,
-    pub(crate) snapshot: &'a Snapshot,
-    pub(crate) view: &'a LocalView,
-    pub(crate) memory: &'a Memory,
-    pub(crate) now: Timestamp,
-    /// The part of the other fields that the judgments get.
-    pub(crate) common: &'a Arc<Common>,
-}
-
 #[cfg(test)]
 pub(crate) fn decide(snapshot: &Snapshot, view: &LocalView, memory: &Memory, now: Timestamp) -> Announcements {
     let vips = &crate::Vips::of(snapshot).with_deleted_eips(memory.vips.as_ref(), snapshot);
-    let common = &Common::new(snapshot, view, memory, now);
+    let common = &crate::common_inputs::Common::new(snapshot, view, memory, now);
     decide_on(&Inputs { vips, snapshot, view, memory, now, common }, &mut DecisionMemo::default())
 }
 

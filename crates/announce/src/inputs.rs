@@ -84,7 +84,7 @@ impl ObjectsMemo {
             self.eips.clone_from(&snapshot.eips);
             let last = std::mem::take(&mut eips);
             for eip in Pools::new(snapshot).trimmed_eips() {
-                // Decisions tell Eips apart by their allocations.
+                // A judge caches its rules by the pointer to the Eip, so an equal Eip must keep that pointer.
                 let equal = last.get(&eip.name).filter(|last| ***last == eip).cloned();
                 eips.insert(eip.name.clone(), equal.unwrap_or_else(|| Arc::new(eip)));
             }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ironlb_model::{Candidacy, EipName, InterfaceName, MacAddr, NodeName, NodeSet, ServiceId, SharedMap};
 
 use crate::candidates::Candidates;
-use crate::decide::Inputs;
+use crate::decision_inputs::Inputs;
 use crate::elect::{VipCandidates, elect, rank};
 use crate::eligibility::Judge;
 use crate::reporter::reports_for;

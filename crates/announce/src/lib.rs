@@ -3,7 +3,7 @@
 //! The main steps, by module:
 //! - `inputs`: what a decision gets of the pods;
 //! - `holder_index`, `vips`: which vips exist, and their protocol;
-//! - `common_inputs`: the inputs that are the same for all vips;
+//! - `decision_inputs`, `common_inputs`: what a decision reads, and the part that is the same for all vips;
 //! - `candidates`, `interface`, `health`, `eligibility`: which nodes may announce a vip, and why another node may not;
 //! - `standing`, `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
@@ -37,6 +37,7 @@ mod cause;
 mod common_inputs;
 mod data_path;
 mod decide;
+mod decision_inputs;
 mod departure;
 mod drain;
 mod elect;

@@ -20,6 +20,9 @@ pub struct Established {
     pub keeps_routes: bool,
 }
 
+/// The families of some sessions, by the name of the BgpPeer.
+pub(crate) type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
+
 /// A probe to kube-proxy on this node: does it serve this Service?
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProxyProbe {

@@ -13,7 +13,7 @@ use crate::eligibility::Judge;
 use crate::vips::Vip;
 use crate::{LocalView, WithholdCause};
 
-/// The details of a vip are the name of its owner.
+/// The input for each vip is the vip and the name of its owner.
 pub(crate) type StandingMemo = Memo<Arc<Common>, IpAddr, Vip, NodeName, Standing>;
 
 /// What the rules say about this node and one vip.

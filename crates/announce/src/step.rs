@@ -7,7 +7,8 @@ use std::sync::Arc;
 use ironlb_model::{Eip, ExcludeLabel, InterfaceChoice, NodeName, Timestamp};
 
 use crate::common_inputs::Common;
-use crate::decide::{DecisionMemo, Inputs, decide_on};
+use crate::decide::{DecisionMemo, decide_on};
+use crate::decision_inputs::Inputs;
 use crate::owners::Owners;
 use crate::takeover::{Takeover, possibly_answered_here};
 use crate::vips::{Vip, VipMap, Vips};

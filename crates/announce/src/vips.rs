@@ -24,7 +24,7 @@ pub struct Vip {
     /// The Service that got the address first.
     pub service: Arc<Service>,
     pub holders: Holders,
-    /// True if one of the served Services has the policy `Local`. It spares most passes a look at the Services.
+    /// True if one of the served Services has the policy `Local`. With this field, most passes need not read the Services.
     pub has_local_service: bool,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub eip: Option<Arc<Eip>>,

@@ -57,7 +57,7 @@ pub(crate) struct VipState {
     /// See [`Memory::advertised`](crate::Memory::advertised).
     pub(super) is_advertised: bool,
     pub(super) waits_for_kube_proxy: bool,
-    /// True if the vip is advertised, and no time for a terminating pod has passed.
+    /// True if the vip is advertised, and the deadline of a route that is kept for a terminating pod has not passed.
     pub(super) may_stay_for_pod: bool,
     /// False after a graceful shutdown. A vip that was not advertised before needs none.
     pub(super) may_shut_down: bool,

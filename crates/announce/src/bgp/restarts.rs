@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use ironlb_model::{NodeName, Timestamp};
 
 use super::identity::default_conf;
-use crate::candidates::Sessions;
+use crate::local_view::Sessions;
 use crate::{BgpPlan, LocalView, Snapshot};
 
 /// The restarts that one speaker has seen.

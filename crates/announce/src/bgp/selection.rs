@@ -11,7 +11,7 @@ use super::sessions::SessionSpec;
 use crate::WithholdCause;
 use crate::candidates::Candidates;
 use crate::common_inputs::Common;
-use crate::decide::Inputs;
+use crate::decision_inputs::Inputs;
 use crate::vips::Vip;
 
 pub(crate) type RouteMemo = Memo<(Arc<Common>, BTreeMap<String, SessionSpec>), IpAddr, Vip, VipState, Judged>;
