@@ -58,7 +58,7 @@ ARROWS = {
     "layer2": {"layer2-proto", "model", "host"},
     "bgp": {"bgp-proto", "bfd-proto", "model", "host"},
     "nftables": {"model"},
-    "telemetry": set(),
+    "telemetry": {"host"},
     # loops: observe, decide, act
     "controller": {"host", "k8s", "translate", "ipam", "diagnose", "controller-core", "model", "api", "telemetry"},
     "speaker": {

@@ -7,7 +7,7 @@ use futures::TryStreamExt as _;
 use ironlb_bgp_proto::OwnAddresses;
 use ironlb_host::interfaces::{address_of, name_of_index};
 use ironlb_host::netlink::Netlink;
-use ironlb_host::route::{RouteError, has_gateway, interface_of, route_from};
+use ironlb_host::route::{RouteError, RouteSocket, has_gateway, interface_of};
 use rtnetlink::packet_route::address::{AddressHeaderFlags, AddressMessage};
 use rtnetlink::packet_route::link::LinkFlags;
 
@@ -94,7 +94,7 @@ async fn query_egress(local: SocketAddr, remote: SocketAddr) -> Result<Egress, R
     let mut index = scope_of(local).or(scope_of(remote));
     let mut is_direct = index.is_some();
     if index.is_none()
-        && let Some(route) = route_from(local.ip(), remote.ip())?
+        && let Some(route) = RouteSocket::open()?.route_from(local.ip(), remote.ip())?
     {
         index = interface_of(&route);
         is_direct = !has_gateway(&route);

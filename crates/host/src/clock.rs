@@ -1,9 +1,11 @@
 //! The clocks: one for deadlines, one for dates, one for the CPU time of a thread.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use ironlb_model::{Timestamp, WallTime};
 use nix::time::{ClockId, clock_gettime};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 #[cfg(target_os = "linux")]
 const SINCE_BOOT: ClockId = ClockId::CLOCK_BOOTTIME;
@@ -54,6 +56,35 @@ pub async fn sleep_until(at: Option<Timestamp>) {
         Some(at) => tokio::time::sleep(at.since(now())).await,
         None => std::future::pending().await,
     }
+}
+
+/// The origin of this process's periodic work. The first call sets it, during the start.
+///
+/// An idle process spends most of its CPU time on waking up, so its timers fire together. Each process has its own
+/// origin, because the speakers of a cluster must not all call the API server at the same moment.
+#[must_use]
+pub fn started() -> Timestamp {
+    static STARTED: LazyLock<Timestamp> = LazyLock::new(now);
+    *STARTED
+}
+
+/// When work with this period is due again. That is at most one period from now. See [`started`].
+#[must_use]
+pub fn next_tick(period: Duration) -> Timestamp {
+    let started = started();
+    now().next_tick(started, period)
+}
+
+/// Fires at each [`next_tick`], and does not repeat the ticks that a slow caller has missed.
+///
+/// # Panics
+/// `period` is zero.
+#[must_use]
+pub fn ticks(period: Duration) -> Interval {
+    let first = next_tick(period).since(now());
+    let mut ticks = interval_at(Instant::now() + first, period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    ticks
 }
 
 #[cfg(test)]

@@ -30,6 +30,8 @@ mod raw;
 pub mod route;
 mod runtime;
 #[cfg(target_os = "linux")]
+mod sysctls;
+#[cfg(target_os = "linux")]
 pub mod thread;
 #[cfg(target_os = "linux")]
 mod timer;
@@ -40,5 +42,7 @@ pub use cpu_share::CpuShare;
 pub use incarnation::incarnation;
 pub use panics::{essential_task, essential_thread};
 pub use runtime::runtime;
+#[cfg(target_os = "linux")]
+pub use sysctls::Sysctls;
 #[cfg(target_os = "linux")]
 pub use timer::Timer;

@@ -9,7 +9,7 @@ use tokio::runtime::{Builder, Runtime};
 ///
 /// Also starts a thread for blocking work, and keeps all such threads. On a node without a free process ID,
 /// `spawn_blocking` then waits for one of them. Without any, it would panic. The speaker needs it for files, multicast
-/// groups, kube-proxy's table and the DNS name of the API server.
+/// groups and the DNS name of the API server.
 ///
 /// # Errors
 /// The process has too many open files.

@@ -79,6 +79,14 @@ pub struct Interfaces {
     pub by_name: BTreeMap<InterfaceName, Interface>,
 }
 
+impl Interfaces {
+    /// The name of the interface with this index of the kernel.
+    #[must_use]
+    pub fn name_of(&self, index: u32) -> Option<InterfaceName> {
+        self.by_name.values().find(|interface| interface.index == index).map(|interface| interface.name.clone())
+    }
+}
+
 /// A vip that this node does not announce, although it could own the vip.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WithheldVip {

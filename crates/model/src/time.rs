@@ -41,6 +41,13 @@ impl Timestamp {
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
+
+    /// The first later time that is a whole number of periods after `start`. It is at most one period away.
+    #[must_use]
+    pub fn next_tick(self, start: Self, period: Duration) -> Self {
+        let since_last = self.since(start).as_nanos().checked_rem(period.as_nanos()).unwrap_or_default();
+        self + (period - Duration::from_nanos_u128(since_last))
+    }
 }
 
 impl Add<Duration> for Timestamp {
@@ -80,5 +87,19 @@ pub struct ResourceVersion(pub u64);
 impl fmt::Display for ResourceVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.0, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ticks_are_multiples_of_the_period_after_the_start() {
+        let (start, period) = (Timestamp::from_millis(700), Duration::from_secs(2));
+        for (now, next) in [(700, 2700), (701, 2700), (2699, 2700), (2700, 4700), (9000, 10_700), (100, 2100)] {
+            assert_eq!(Timestamp::from_millis(now).next_tick(start, period), Timestamp::from_millis(next), "{now}");
+        }
+        assert_eq!(start.next_tick(start, Duration::ZERO), start);
     }
 }

@@ -67,6 +67,7 @@ struct Planned {
 #[derive(Debug)]
 pub struct RulesMachine {
     settings: RuleSettings,
+    started: Timestamp,
     facts: Facts,
     planned: Option<Planned>,
     placements: PlacementMemo,
@@ -94,10 +95,12 @@ pub struct RulesMachine {
 }
 
 impl RulesMachine {
+    /// The checks are due at whole intervals after `started`, together with the other timers of the process.
     #[must_use]
-    pub fn new(settings: RuleSettings) -> Self {
+    pub fn new(settings: RuleSettings, started: Timestamp) -> Self {
         Self {
             settings,
+            started,
             facts: Facts::default(),
             planned: None,
             placements: PlacementMemo::default(),
@@ -139,7 +142,7 @@ impl RulesMachine {
         match timer {
             Timer::Removal => self.remove_tables(),
             Timer::Check => {
-                self.check_at = now + CHECK_INTERVAL;
+                self.check_at = now.next_tick(self.started, CHECK_INTERVAL);
                 self.outputs.push_back(Output::Check);
             }
             // An answer may have waited during a load, so each round begins with a read. It reads only its own sockets,

@@ -21,5 +21,5 @@ mod table;
 
 pub use conntrack::{DeadFlows, delete_closed_connections};
 pub use feature::{DROPPED, Feature, RECEIVED, SENT};
-pub use loaded::{LoadedTable, has_table};
+pub use loaded::{LoadedTable, TableLookup};
 pub use table::Table;

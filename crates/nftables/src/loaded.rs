@@ -176,22 +176,35 @@ impl LoadedTable {
     }
 }
 
-/// True if this network namespace has a table with this name. The lookup does not wait for a running transaction.
-///
-/// # Errors
-/// The answer is unknown, because the process lacks `NET_ADMIN`, or the kernel lacks nftables.
-pub fn has_table(name: &str, family: IpFamily) -> io::Result<bool> {
-    let header = NetfilterHeader::new(family_number(family).into(), 0, 0);
-    let message = Message::GetTable(TableMessage { attributes: vec![TableAttribute::Name(name.to_owned())] });
-    let mut request = Vec::new();
-    encode_request(NetfilterMessage::new(header, message), 0, &mut request);
+/// Looks up the tables of other programs. It keeps its socket, because closing one can wait for their transactions.
+#[derive(Debug)]
+pub struct TableLookup(OwnedFd);
 
-    let socket = open_socket()?;
-    send(socket.as_raw_fd(), &request, MsgFlags::empty())?;
-    match receive(&socket, &mut vec![0; LONGEST_REPLY]) {
-        Ok(_) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error),
+impl TableLookup {
+    /// For the network namespace of this thread.
+    ///
+    /// # Errors
+    /// The kernel lacks netfilter's netlink interface, or the process has too many open files.
+    pub fn open() -> io::Result<Self> {
+        open_socket().map(Self)
+    }
+
+    /// True if a table has this name. The lookup does not wait for a running transaction.
+    ///
+    /// # Errors
+    /// The answer is unknown, because the process lacks `NET_ADMIN`, or the kernel lacks nftables.
+    pub fn has_table(&self, name: &str, family: IpFamily) -> io::Result<bool> {
+        let header = NetfilterHeader::new(family_number(family).into(), 0, 0);
+        let message = Message::GetTable(TableMessage { attributes: vec![TableAttribute::Name(name.to_owned())] });
+        let mut request = Vec::new();
+        encode_request(NetfilterMessage::new(header, message), 0, &mut request);
+
+        send(self.0.as_raw_fd(), &request, MsgFlags::empty())?;
+        match receive(&self.0, &mut vec![0; LONGEST_REPLY]) {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -228,7 +241,8 @@ pub(crate) fn receive(socket: &OwnedFd, buffer: &mut [u8]) -> io::Result<Vec<Net
     Ok(messages)
 }
 
-/// Sends a datagram that the table counts in [`PROBES`] and drops, unless a firewall drops it first.
+/// Sends a datagram that the table counts in [`PROBES`] and drops, unless a firewall drops it first. A socket that
+/// stayed open would be an open UDP port of the node.
 fn send_firewall_probe(vip: IpAddr) -> io::Result<()> {
     let target = SocketAddr::new(vip, PROBE_PORT);
     let socket = socket2::Socket::new(socket2::Domain::for_address(target), socket2::Type::DGRAM, None)?;

@@ -7,9 +7,8 @@
 use std::net::IpAddr;
 
 use ironlb_announce::Announcements;
+use ironlb_host::Sysctls;
 use ironlb_model::{Interface, InterfaceName, Interfaces};
-
-use crate::return_path::read_sysctl;
 
 /// The kernel of this node answers ARP for vips.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,9 +20,9 @@ pub(crate) struct KernelAnswers {
 }
 
 /// Whether the kernel answers for a vip of this decision.
-pub(crate) fn of(interfaces: &Interfaces, decided: &Announcements) -> Option<KernelAnswers> {
+pub(crate) fn of(interfaces: &Interfaces, decided: &Announcements, sysctls: &Sysctls) -> Option<KernelAnswers> {
     let is_vip = |address: &IpAddr| decided.layer2.contains_key(address) || decided.withheld.contains_key(address);
-    find(interfaces, &decided.interfaces, is_vip, arp_ignore)
+    find(interfaces, &decided.interfaces, is_vip, |interface| arp_ignore(interface, sysctls))
 }
 
 /// `on`: the interfaces on which this node could answer. `arp_ignore`: the setting of an interface, or of `all`.
@@ -45,8 +44,8 @@ fn find<'i>(
 }
 
 /// `net.ipv4.conf.INTERFACE.arp_ignore` of this node. 1 if it cannot be read, so that nothing wrong is reported.
-fn arp_ignore(interface: &str) -> u8 {
-    read_sysctl(&format!("net/ipv4/conf/{interface}/arp_ignore")).unwrap_or(1)
+fn arp_ignore(interface: &str, sysctls: &Sysctls) -> u8 {
+    sysctls.read(&format!("net/ipv4/conf/{interface}/arp_ignore")).unwrap_or(1)
 }
 
 #[cfg(test)]

@@ -5,10 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::{BgpPlan, OnLinkPrefixes};
-use ironlb_host::route::{
-    RouteError, default_gateway, default_next_hops, forwards_to_router, on_link_prefix, route_interface,
-};
-use ironlb_model::{DefaultGateway, Interface, InterfaceName, IpFamily, Prefix, Timestamp};
+use ironlb_host::route::{RouteError, RouteSocket};
+use ironlb_model::{DefaultGateway, Interface, InterfaceName, Interfaces, IpFamily, Prefix, Timestamp};
 use tracing::{debug, info};
 
 /// How long answers for `can_reach:` and the gateways are valid while no interface changes. Chosen: a lookup needs only
@@ -52,42 +50,48 @@ impl Routes {
     }
 
     /// Asks again now. Returns true if an answer has changed.
-    pub(crate) fn renew(&mut self, now: Timestamp) -> bool {
+    pub(crate) fn renew(&mut self, socket: &RouteSocket, known: &Interfaces, now: Timestamp) -> bool {
         let interfaces = self.interfaces.clone();
         let gateways = self.gateways.clone();
         let next_hops = self.default_next_hops.clone();
 
-        self.look_up(self.targets.clone(), now);
+        self.look_up(self.targets.clone(), socket, known, now);
         interfaces != self.interfaces || gateways != self.gateways || next_hops != self.default_next_hops
     }
 
     /// Asks again for new targets and expired answers. Targets without a route are left out.
-    pub(crate) fn refresh(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
+    pub(crate) fn refresh(
+        &mut self,
+        targets: BTreeSet<IpAddr>,
+        socket: &RouteSocket,
+        known: &Interfaces,
+        now: Timestamp,
+    ) {
         let is_fresh = self.asked_at.is_some_and(|at| now.since(at) < INTERFACE_LOOKUP_LIFETIME);
         if !is_fresh || targets != self.targets {
-            self.look_up(targets, now);
+            self.look_up(targets, socket, known, now);
         }
     }
 
-    fn look_up(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
-        self.look_up_gateways();
-        self.look_up_interfaces(targets);
+    fn look_up(&mut self, targets: BTreeSet<IpAddr>, socket: &RouteSocket, known: &Interfaces, now: Timestamp) {
+        self.look_up_gateways(socket, known);
+        self.look_up_interfaces(targets, socket, known);
         self.asked_at = Some(now);
     }
 
-    fn look_up_gateways(&mut self) {
+    fn look_up_gateways(&mut self, socket: &RouteSocket, known: &Interfaces) {
         self.gateways.clear();
         self.default_next_hops.clear();
         for family in [IpFamily::V4, IpFamily::V6] {
-            self.gateways.extend(default_gateway(family).ok().flatten());
-            self.default_next_hops.extend(default_next_hops(family).unwrap_or_default());
+            self.gateways.extend(socket.default_gateway(family).ok().flatten());
+            self.default_next_hops.extend(socket.default_next_hops(family, known).unwrap_or_default());
         }
     }
 
-    fn look_up_interfaces(&mut self, targets: BTreeSet<IpAddr>) {
+    fn look_up_interfaces(&mut self, targets: BTreeSet<IpAddr>, socket: &RouteSocket, known: &Interfaces) {
         let mut interfaces = BTreeMap::new();
         for target in &targets {
-            match route_interface(*target) {
+            match socket.route_interface(*target, known) {
                 Ok(interface) => {
                     interfaces.insert(*target, interface);
                 }
@@ -108,10 +112,13 @@ impl Routes {
 }
 
 /// The on-link routes of these addresses. Fails if the kernel does not answer.
-pub(crate) fn on_link_prefixes(addresses: Vec<(&Interface, IpAddr)>) -> Result<OnLinkPrefixes, RouteError> {
+pub(crate) fn on_link_prefixes(
+    addresses: Vec<(&Interface, IpAddr)>,
+    socket: &RouteSocket,
+) -> Result<OnLinkPrefixes, RouteError> {
     let mut found = OnLinkPrefixes::new();
     for (interface, address) in addresses {
-        if let Some(prefix) = on_link_prefix(address, interface.index)? {
+        if let Some(prefix) = socket.on_link_prefix(address, interface.index)? {
             found.entry(interface.name.clone()).or_default().push(prefix);
         }
     }
@@ -164,14 +171,14 @@ impl Aggregates {
     }
 
     /// Asks again for expired answers.
-    pub(crate) fn refresh(&mut self, now: Timestamp) {
+    pub(crate) fn refresh(&mut self, socket: &RouteSocket, now: Timestamp) {
         if self.asked_at.is_some_and(|at| now.since(at) < AGGREGATE_LOOKUP_LIFETIME) {
             return;
         }
 
         let mut looping = BTreeSet::new();
         for (aggregate, lookup) in &self.advertised {
-            if self.is_looping(aggregate, lookup) {
+            if self.is_looping(aggregate, lookup, socket) {
                 looping.insert(*aggregate);
             }
         }
@@ -187,10 +194,10 @@ impl Aggregates {
     }
 
     /// True if a packet to an unused address goes to a router. If the kernel does not answer, the old answer stays.
-    fn is_looping(&self, aggregate: &Prefix, (unused, router): &Lookup) -> bool {
+    fn is_looping(&self, aggregate: &Prefix, (unused, router): &Lookup, socket: &RouteSocket) -> bool {
         let mut is_looping = false;
         for address in unused {
-            match forwards_to_router(*address, *router) {
+            match socket.forwards_to_router(*address, *router) {
                 Ok(is_forwarded) => is_looping |= is_forwarded,
                 Err(error) => {
                     debug!(%aggregate, error = %error, "cannot check for a discard route");

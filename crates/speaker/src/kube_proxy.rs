@@ -10,8 +10,10 @@ mod testing;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ironlb_announce::ProxyProbe;
+use ironlb_host::clock;
 use ironlb_k8s::send_if_changed;
 use ironlb_model::{Interfaces, IpFamily, NodeFault, NodeFaults};
 use tokio::sync::watch;
@@ -92,5 +94,13 @@ impl KubeProxy {
             // The task has ended, and `run.rs` ends the process.
             std::future::pending().await
         }
+    }
+}
+
+/// Waits until a check with this period is due. Returns false if the speaker has dropped its end of the channel.
+async fn next_check<T>(period: Duration, results: &watch::Sender<T>) -> bool {
+    tokio::select! {
+        () = results.closed() => false,
+        () = clock::sleep_until(Some(clock::next_tick(period))) => true,
     }
 }

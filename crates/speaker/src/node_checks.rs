@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_announce::{Announcements, BadReturnPath, IpForwarding, KernelPaths};
-use ironlb_host::clock;
+use ironlb_host::route::RouteSocket;
+use ironlb_host::{Sysctls, clock};
 use ironlb_model::{EipName, Interfaces, NodeFault};
 use ironlb_speaker_core::Decision;
 use tracing::warn;
@@ -34,6 +35,7 @@ pub(crate) struct NodeChecks {
     /// `None` before the first periodic check.
     pub(crate) faults: Option<BTreeSet<NodeFault>>,
     pub(crate) losses: Losses,
+    sysctls: Sysctls,
 }
 
 impl NodeChecks {
@@ -49,10 +51,11 @@ impl NodeChecks {
         &mut self,
         decision: &Decision,
         interfaces: &Interfaces,
-        kernel: &KernelPaths,
+        routes: &RouteSocket,
         rules: &RulesStatus,
     ) -> bool {
         let decided = &decision.step.announcements;
+        let kernel = &return_path::read(&decided.arrivals, interfaces, routes, &self.sysctls);
         let mut faults = BTreeSet::new();
         let mut has_changed = self.check_ip_forwarding(decision, &mut faults);
         has_changed |= self.check_return_path(decided, interfaces, kernel);
@@ -62,7 +65,7 @@ impl NodeChecks {
     }
 
     fn check_kernel_answers(&mut self, decided: &Announcements, interfaces: &Interfaces) -> bool {
-        let has_changed = self.warnings.kernel_answers.set(kernel_answers::of(interfaces, decided));
+        let has_changed = self.warnings.kernel_answers.set(kernel_answers::of(interfaces, decided, &self.sysctls));
         if has_changed && let Some(KernelAnswers { bound_to, on }) = self.warnings.kernel_answers.cause() {
             warn!(
                 iface = %on, bound_to = %bound_to,
@@ -86,12 +89,10 @@ impl NodeChecks {
     }
 
     fn check_ip_forwarding(&mut self, decision: &Decision, faults: &mut BTreeSet<NodeFault>) -> bool {
-        let IpForwarding { sysctls, disabled } = IpForwarding::check(
-            &decision.step.announcements,
-            &decision.report.shared,
-            &decision.interfaces,
-            return_path::read_sysctl,
-        );
+        let IpForwarding { sysctls, disabled } =
+            IpForwarding::check(&decision.step.announcements, &decision.report.shared, &decision.interfaces, |path| {
+                self.sysctls.read(path)
+            });
         let action = if disabled.is_empty() { "still announcing" } else { "preferring other nodes" };
         faults.extend(disabled.into_iter().map(NodeFault::IpForwardingDisabled));
 

@@ -2,29 +2,30 @@
 //! no notice when they change.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::time::Duration;
 
 use ironlb_announce::{Arrivals, KernelPaths};
-use ironlb_host::route::interfaces_to;
-use ironlb_model::InterfaceName;
+use ironlb_host::Sysctls;
+use ironlb_host::route::RouteSocket;
+use ironlb_model::{InterfaceName, Interfaces};
 
 /// Chosen: an administrator who corrects a setting waits this long for the report, and a check takes less than a
 /// millisecond.
-const INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Further routes are not read. Chosen: a node with a full Internet table has a million.
 const MAX_ROUTES: usize = 10_000;
 
-/// Waits for the next check, and returns what the kernel says then.
-pub(crate) async fn next_check(arrivals: Arrivals) -> KernelPaths {
-    tokio::time::sleep(INTERVAL).await;
-    read(&arrivals)
-}
-
 /// Leaves out what cannot be read.
-fn read(arrivals: &Arrivals) -> KernelPaths {
+pub(crate) fn read(
+    arrivals: &Arrivals,
+    interfaces: &Interfaces,
+    routes: &RouteSocket,
+    sysctls: &Sysctls,
+) -> KernelPaths {
+    let read_ipv4_sysctl = |interface: &InterfaceName, name| sysctls.read(&format!("net/ipv4/conf/{interface}/{name}"));
     let mut kernel = KernelPaths::default();
     let all = InterfaceName::from("all");
     if read_ipv4_sysctl(&all, "src_valid_mark") == Some(1) {
@@ -37,20 +38,11 @@ fn read(arrivals: &Arrivals) -> KernelPaths {
     }
 
     for client in arrivals.values().flatten().chain(&KernelPaths::FAR_CLIENTS) {
-        if let Ok(Some(interfaces)) = interfaces_to(*client) {
+        if let Ok(Some(interfaces)) = routes.interfaces_to(*client, interfaces) {
             kernel.routes.insert(*client, interfaces);
         }
     }
     kernel
-}
-
-fn read_ipv4_sysctl(interface: &InterfaceName, name: &str) -> Option<u8> {
-    read_sysctl(&format!("net/ipv4/conf/{interface}/{name}"))
-}
-
-/// `path` is below `/proc/sys`. `None` if the value cannot be read.
-pub(crate) fn read_sysctl(path: &str) -> Option<u8> {
-    fs::read_to_string(format!("/proc/sys/{path}")).ok()?.trim().parse().ok()
 }
 
 /// The interfaces in the main IPv4 table. The replies of pods arrive on some of them.

@@ -2,6 +2,7 @@
 //! its rules.
 
 mod closed_connections;
+mod conntrack_settings;
 mod paths;
 mod pings;
 mod routing;
@@ -146,7 +147,7 @@ impl RulesLoop {
         let is_stale = move || decisions.borrow().as_ref().is_some_and(|decision| decision.last_contact.is_some());
         let proxy_change = kube_proxy::follow_last_change(CHECK_INTERVAL, move || settings.pod_failover && is_stale());
         Self {
-            machine: RulesMachine::new(settings),
+            machine: RulesMachine::new(settings, clock::started()),
             pods: EndpointsMap::default(),
             proxy,
             proxy_change,

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use ironlb_announce::Boot;
+use ironlb_host::route::RouteSocket;
 use ironlb_host::{Timer, clock, incarnation};
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{API_METRICS, ApiUse, Clients, Holder, Scope, SpeakerLease, Stores, Writer};
@@ -140,6 +141,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         state_error,
         hello_keys: hello_keys.clone(),
         layer2: Arc::clone(&layer2),
+        route_socket: RouteSocket::open().context("cannot open a netlink socket")?,
         bgp,
         kube_proxy: KubeProxy::start(layer2.interfaces(), &mut tasks),
         rules,

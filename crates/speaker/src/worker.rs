@@ -4,12 +4,12 @@
 mod inputs;
 mod reports;
 
-use std::pin::pin;
 use std::sync::Arc;
 
-use ironlb_announce::{FullSnapshot, KernelPaths, ObjectsMemo, OnLinkPrefixes, served_families};
+use ironlb_announce::{FullSnapshot, ObjectsMemo, OnLinkPrefixes, served_families};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
+use ironlb_host::route::RouteSocket;
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{SpeakerLease, Stores};
 use ironlb_layer2::Layer2;
@@ -48,6 +48,7 @@ pub(crate) struct Context {
     pub(crate) state_error: Option<String>,
     pub(crate) hello_keys: watch::Receiver<hello_key::Reading>,
     pub(crate) layer2: Arc<Layer2>,
+    pub(crate) route_socket: RouteSocket,
     pub(crate) bgp: BgpSessions,
     pub(crate) kube_proxy: KubeProxy,
     pub(crate) rules: NodeRules,
@@ -90,7 +91,7 @@ pub(crate) async fn run(context: Context) {
         checks: NodeChecks::default(),
     };
 
-    let mut kernel_paths = pin!(this.read_kernel_paths());
+    let mut node_checks = clock::ticks(return_path::INTERVAL);
     let mut has_changed = true;
     let mut paused_until = Timestamp::ZERO;
     loop {
@@ -124,14 +125,7 @@ pub(crate) async fn run(context: Context) {
                 // The conditions of the rules can change without a new decision.
                 this.write();
             }
-            kernel = &mut kernel_paths => {
-                let faults_before = this.checks.faults.clone();
-                this.check_node(&kernel);
-                has_changed |= this.checks.faults != faults_before;
-                has_changed |= this.routes.renew(clock::now());
-                has_changed |= this.look_up_on_link_prefixes();
-                kernel_paths.set(this.read_kernel_paths());
-            }
+            _ = node_checks.tick() => has_changed |= this.check_node(),
             Ok(()) = context.hello_keys.changed() => this.write(),
             () = context.writes.changed() => this.write(),
             () = context.pings.answer() => (),
@@ -184,29 +178,28 @@ impl Worker {
         }
     }
 
-    /// Runs the periodic checks, and writes the warnings that have changed.
-    fn check_node(&mut self, kernel: &KernelPaths) {
+    /// Runs the periodic checks, and writes the warnings that have changed. Returns true if the machine needs new facts.
+    fn check_node(&mut self) -> bool {
         let interfaces = self.interfaces();
+        let faults_before = self.checks.faults.clone();
         // A change of `arp_ignore` causes no decision, so the periodic check reads it too.
         let mut has_changed = self.checks.check_decision(self.decision.as_deref(), &interfaces);
         if let Some(decision) = &self.decision {
-            let Context { kube_proxy, rules, .. } = &self.context;
+            let Context { kube_proxy, rules, route_socket, .. } = &self.context;
             kube_proxy.expect_tables(served_families(&decision.step.announcements, &decision.report.shared));
             let rules = rules.status.borrow().clone();
-            has_changed |= self.checks.check_kernel(decision, &interfaces, kernel, &rules);
+            has_changed |= self.checks.check_kernel(decision, &interfaces, route_socket, &rules);
         }
         if has_changed {
             self.write();
         }
+
+        let have_routes_changed = self.routes.renew(&self.context.route_socket, &interfaces, clock::now());
+        self.look_up_on_link_prefixes() || have_routes_changed || self.checks.faults != faults_before
     }
 
     fn interfaces(&self) -> Arc<Interfaces> {
         Arc::clone(&self.context.layer2.interfaces().borrow())
-    }
-
-    fn read_kernel_paths(&self) -> impl Future<Output = KernelPaths> + use<> {
-        let arrivals = self.decision.as_ref().map(|decision| decision.step.announcements.arrivals.clone());
-        return_path::next_check(arrivals.unwrap_or_default())
     }
 
     fn close_bgp(&mut self, keeps_routes: bool) {

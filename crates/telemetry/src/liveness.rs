@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use ironlb_host::clock;
 use tokio::sync::Notify;
 use tracing::error;
 
@@ -52,8 +53,9 @@ impl Liveness {
     ///
     /// The kubelet runs no liveness probe before a pod was ready once, so a loop that is stuck earlier needs this end.
     pub async fn watch(&self) {
+        let mut ticks = clock::ticks(PING_INTERVAL);
         loop {
-            tokio::time::sleep(PING_INTERVAL).await;
+            ticks.tick().await;
             for pinged in self.loops() {
                 let unanswered = pinged.unanswered.fetch_add(1, Ordering::Relaxed);
                 match unanswered {

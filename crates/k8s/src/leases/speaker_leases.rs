@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ironlb_host::Backoff;
-use ironlb_host::clock::{now, sleep_until, wall_time};
+use ironlb_host::clock::{next_tick, now, sleep_until, wall_time};
 use ironlb_model::{NodeName, Reported, Snapshot, SpeakerSummary, Timestamp, WallTime};
 use ironlb_translate::parse_version;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -107,13 +107,13 @@ async fn renew_while_held(
         // This task owns a sender, so the wait cannot fail.
         let _ = is_held.wait_for(|is_held| *is_held).await;
 
-        let begun = now();
+        let (begun, next_renewal) = (now(), next_tick(RENEW_INTERVAL));
         let outcome = if is_live() { Some(renew(&client, &holder).await) } else { None };
         match outcome {
             Some(Outcome::Written { .. }) => {
                 refusals = Refusals::default();
                 backoff.succeeded();
-                sleep_until(Some(begun + RENEW_INTERVAL)).await;
+                sleep_until(Some(next_renewal)).await;
                 continue;
             }
             Some(Outcome::Refused { code, message }) if refusals.add(begun) => {

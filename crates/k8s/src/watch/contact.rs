@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ironlb_host::Backoff;
-use ironlb_host::clock::{now, sleep_until};
+use ironlb_host::clock::{next_tick, now, sleep_until};
 use ironlb_model::{ResourceVersion, Timestamp};
 use ironlb_translate::parse_version;
 use k8s_openapi::api::core::v1::Node;
@@ -84,12 +84,12 @@ impl Contact {
         let nodes = Api::all(client);
         let mut backoff = Backoff::new(FIRST_DELAY, INTERVAL);
         loop {
-            let begun = now();
+            let next_read = next_tick(INTERVAL);
             let next = match revision(&nodes).await {
                 Ok(revision) => {
                     self.record_answer(revision);
                     backoff.succeeded();
-                    begun + INTERVAL
+                    next_read
                 }
                 Err(error) => {
                     debug!(%error, "the API server connectivity check failed");
@@ -125,7 +125,8 @@ impl Contact {
         let mut known_restores = 0;
         loop {
             let is_calm = known_since.is_none() && self.out_of_date_since(now() + CALM_INTERVAL).is_none();
-            let _ = timeout(if is_calm { CALM_INTERVAL } else { CHECK_INTERVAL }, self.doubted.raised()).await;
+            let next_check = next_tick(if is_calm { CALM_INTERVAL } else { CHECK_INTERVAL });
+            let _ = timeout(next_check.since(now()), self.doubted.raised()).await;
             let now = now();
             let since = self.out_of_date_since(now);
             let restores = self.restores();

@@ -46,7 +46,7 @@ fn web_v6(nodes: impl IntoIterator<Item = u32>) -> SliceTargets {
 }
 
 fn machine(draining: ConnectionDraining) -> RulesMachine {
-    RulesMachine::new(RuleSettings { numbers: RoutingNumbers::DEFAULT, draining, pod_failover: true })
+    RulesMachine::new(RuleSettings { numbers: RoutingNumbers::DEFAULT, draining, pod_failover: true }, Timestamp::ZERO)
 }
 
 fn frame_from(address: IpAddr, kind: FrameKind) -> Frame {

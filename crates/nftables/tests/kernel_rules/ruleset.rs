@@ -3,7 +3,7 @@
 use std::fs;
 
 use ironlb_model::IpFamily;
-use ironlb_nftables::{Feature, has_table};
+use ironlb_nftables::{Feature, TableLookup};
 
 use crate::site::Site;
 
@@ -41,8 +41,13 @@ fn documented_ruleset_is_what_the_kernel_has() {
 fn table_of_another_program_is_found_only_in_its_family() {
     let site = Site::new(IpFamily::V4);
 
-    site.node(1).sh("nft add table ip6 other");
+    let lookup = site.node(1).run(TableLookup::open).unwrap();
+    let found = || IpFamily::ALL.map(|family| lookup.has_table("other", family).unwrap());
+    assert_eq!(found(), [false, false]);
 
-    assert!(site.node(1).run(|| has_table("other", IpFamily::V6)).unwrap());
-    assert!(!site.node(1).run(|| has_table("other", IpFamily::V4)).unwrap());
+    site.node(1).sh("nft add table ip6 other");
+    assert_eq!(found(), [false, true]);
+
+    site.node(1).sh("nft flush ruleset");
+    assert_eq!(found(), [false, false]);
 }

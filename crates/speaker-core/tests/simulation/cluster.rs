@@ -793,7 +793,7 @@ impl Cluster {
             decision: None,
             pods: kept_snapshot.as_ref().map_or_default(|kept| kept.endpoints.clone()),
             memo: ObjectsMemo::default(),
-            rules: RulesThread::new(self.draining),
+            rules: RulesThread::new(self.draining, now),
             facts: LocalFacts {
                 can_reach: [CLUSTER, FRONT].map(|lan| (routed_target(lan), interface_name(lan))).into(),
                 gateways: self.default_gateways.clone(),

@@ -6,9 +6,9 @@ use std::time::Duration;
 use ironlb_announce::ProxyAnswer;
 use ironlb_k8s::send_if_changed;
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 use super::http::{REQUEST_TIMEOUT, get};
+use super::next_check;
 use super::probes::answer_of;
 
 /// The time between two probes whether kube-proxy works, and the number of missing answers after which it does not.
@@ -27,9 +27,8 @@ pub(super) async fn check(addresses: &[SocketAddr], pause: Duration, works: watc
             send_if_changed(&works, Some(false));
         }
 
-        tokio::select! {
-            () = works.closed() => return,
-            () = sleep(pause) => (),
+        if !next_check(pause, &works).await {
+            return;
         }
     }
 }

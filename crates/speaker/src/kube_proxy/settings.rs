@@ -6,10 +6,10 @@ use ironlb_host::essential_task;
 use ironlb_k8s::send_if_changed;
 use ironlb_nftables_rules::{ProxyMode, ProxySettings};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use super::health::BETWEEN_CHECKS;
 use super::http::{METRICS, get, get_up_to};
+use super::next_check;
 
 /// The limit for `/metrics`, in bytes. Chosen: the page of kube-proxy has 100 kB, and on k3s also has the metrics of the kubelet.
 const LONGEST_METRICS: usize = 4 << 20;
@@ -24,7 +24,7 @@ pub(crate) async fn follow_settings(pause: Duration) -> watch::Receiver<ProxySet
     let (found, settings) = watch::channel(last.unwrap_or_default());
     tokio::spawn(essential_task("kube-proxy settings", async move {
         // The settings change only with a restart, and the two requests are the largest periodic cost of a speaker.
-        while timeout(if last.is_some() { BETWEEN_CHECKS } else { pause }, found.closed()).await.is_err() {
+        while next_check(if last.is_some() { BETWEEN_CHECKS } else { pause }, &found).await {
             last = read_settings(pause).await;
             if let Some(settings) = last {
                 send_if_changed(&found, settings);
@@ -55,7 +55,7 @@ pub(crate) fn follow_last_change(
 ) -> watch::Receiver<Option<Duration>> {
     let (found, last) = watch::channel(None);
     tokio::spawn(essential_task("kube-proxy metrics", async move {
-        while timeout(pause, found.closed()).await.is_err() {
+        while next_check(pause, &found).await {
             let page = if is_needed() { get_up_to(LONGEST_METRICS, METRICS, "/metrics", pause).await } else { None };
             send_if_changed(&found, page.and_then(|(_, metrics)| last_change(&metrics)));
         }

@@ -8,11 +8,12 @@ use std::time::Duration;
 use ironlb_announce::{MissingProxyTables, ProxyStatus, replaces_proxy_table};
 use ironlb_host::clock;
 use ironlb_model::{Interfaces, IpFamily};
+use ironlb_nftables::TableLookup;
 use tokio::sync::watch;
-use tokio::time::timeout;
 use tracing::warn;
 
 use super::http::{HEALTH, METRICS, get};
+use super::next_check;
 use crate::warning::Warning;
 
 /// The name of kube-proxy's table in nftables mode, in both families.
@@ -32,12 +33,12 @@ pub(super) async fn check_tables(
     lost_rules: watch::Sender<LostRules>,
 ) {
     let mut tables = MissingProxyTables::default();
-    while timeout(BETWEEN_LOOKUPS, lost_rules.closed()).await.is_err() {
+    let mut lookup = None;
+    while next_check(BETWEEN_LOOKUPS, &lost_rules).await {
         let wanted = tables.to_look_up(&families.borrow());
         for family in wanted {
-            // Closing a netfilter socket can wait for a transaction of kube-proxy, and BGP sessions run in this thread.
-            let lookup = tokio::task::spawn_blocking(move || ironlb_nftables::has_table(TABLE, family));
-            if let Ok(Ok(has_table)) = lookup.await {
+            lookup = lookup.or_else(|| TableLookup::open().ok());
+            if let Some(Ok(has_table)) = lookup.as_ref().map(|lookup| lookup.has_table(TABLE, family)) {
                 tables.record_lookup(family, has_table, clock::now());
             }
         }

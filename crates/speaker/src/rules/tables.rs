@@ -1,9 +1,9 @@
 //! The tables of this speaker in the kernel.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
-use std::{fs, io};
 
 use ironlb_host::backoff::Backoff;
 use ironlb_host::clock;
@@ -11,6 +11,8 @@ use ironlb_model::{IpFamily, Rules, Timestamp};
 use ironlb_nftables::{DROPPED, DeadFlows, Feature, LoadedTable, RECEIVED, SENT};
 use ironlb_nftables_rules::Accepted;
 use tracing::{info, warn};
+
+use super::conntrack_settings::ConntrackSettings;
 
 /// The first and the longest wait before a refused table is tried again. Chosen: each attempt can make the kernel run
 /// `modprobe`.
@@ -23,9 +25,6 @@ const DROPPED_PROBES: u8 = 3;
 /// The most deletions of conntrack entries between two checks. Each reads all UDP entries, and a tenant can cause one
 /// by changing its endpoints. Chosen: the nodes of one hypervisor die within a second.
 const DELETIONS: u8 = 3;
-
-/// The time between two readings of conntrack's sysctls. Chosen: they are about 15 files, and seldom change after a boot.
-const SYSCTLS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The counters of the tables, in both families.
 #[derive(Debug, Clone, Copy, Default)]
@@ -43,8 +42,7 @@ pub(super) struct Tables {
     /// Until the next check.
     deletions_left: u8,
     is_deletion_pending: bool,
-    sysctls: BTreeMap<String, String>,
-    sysctls_due_at: Timestamp,
+    conntrack: ConntrackSettings,
     /// A vip of each family.
     probed: Vec<IpAddr>,
     dropped_probes: u8,
@@ -60,8 +58,7 @@ impl Tables {
             deleted: BTreeMap::new(),
             deletions_left: DELETIONS,
             is_deletion_pending: false,
-            sysctls: sysctls(),
-            sysctls_due_at: Timestamp::ZERO,
+            conntrack: ConntrackSettings::read(),
             probed: Vec::new(),
             dropped_probes: 0,
             backoff: Backoff::new(RETRIES[0], RETRIES[1]),
@@ -142,7 +139,7 @@ impl Tables {
     fn replace_tables(&mut self, rules: &BTreeMap<IpFamily, Rules>) {
         let mut before = std::mem::take(&mut self.all);
         for feature in Feature::ALL {
-            if feature == Feature::Forward && self.is_conntrack_strict() {
+            if feature == Feature::Forward && self.conntrack.is_strict() {
                 continue;
             }
             for (family, rules) in rules {
@@ -188,14 +185,8 @@ impl Tables {
 
     /// Returns true if the sysctls have changed.
     fn reread_sysctls(&mut self) -> bool {
-        if clock::now() < self.sysctls_due_at && !self.sysctls.is_empty() {
-            return false;
-        }
-        self.sysctls_due_at = clock::now() + SYSCTLS_INTERVAL;
-        let sysctls = sysctls();
-        let have_changed = sysctls != self.sysctls;
+        let have_changed = self.conntrack.refresh();
         if have_changed {
-            self.sysctls = sysctls;
             // The table for SYN retry has a copy of the timeouts, and kube-proxy sets them when it starts.
             self.all.retain(|(feature, _), _| *feature != Feature::Retry);
         }
@@ -231,7 +222,7 @@ impl Tables {
             forward: self.families_with(Feature::Forward),
             reject: self.families_with(Feature::Reject),
             errors: self.errors(),
-            is_conntrack_strict: self.is_conntrack_strict(),
+            is_conntrack_strict: self.conntrack.is_strict(),
             is_blocked_by_firewall: self.is_blocked(),
         }
     }
@@ -246,11 +237,6 @@ impl Tables {
     /// Why the kernel has refused a table of this feature.
     pub(super) fn error_of(&self, feature: Feature) -> Option<&io::Error> {
         IpFamily::ALL.into_iter().find_map(|family| self.all.get(&(feature, family))?.as_ref().err())
-    }
-
-    /// True if conntrack does not tell the packets of unknown connections from other invalid packets.
-    fn is_conntrack_strict(&self) -> bool {
-        self.sysctls.get("loose").is_some_and(|value| value.trim() == "0")
     }
 
     /// The refused tables, each with the error of the kernel.
@@ -281,15 +267,4 @@ fn log_failure<T>(step_of_deletion: io::Result<T>) -> Option<T> {
         warn!(%error, "cannot delete the conntrack entries of flows to dead pods; trying again");
     }
     step_of_deletion.ok()
-}
-
-/// The settings of conntrack for TCP, by the end of their names. Empty before the kernel has loaded conntrack.
-fn sysctls() -> BTreeMap<String, String> {
-    let Ok(entries) = fs::read_dir("/proc/sys/net/netfilter") else { return BTreeMap::new() };
-    entries.flatten().filter_map(|entry| read_tcp_sysctl(&entry)).collect()
-}
-
-fn read_tcp_sysctl(entry: &fs::DirEntry) -> Option<(String, String)> {
-    let name = entry.file_name().to_str()?.strip_prefix("nf_conntrack_tcp_")?.to_owned();
-    Some((name, fs::read_to_string(entry.path()).ok()?))
 }

@@ -39,8 +39,9 @@ impl Worker {
 
         let last_step = self.decision.as_ref().map(|decision| &*decision.step);
         let targets = snapshot.as_deref().map(|snapshot| ironlb_announce::can_reach_targets(snapshot, last_step));
-        self.routes.refresh(targets.unwrap_or_default(), now);
-        self.aggregates.refresh(now);
+        let interfaces = self.interfaces();
+        self.routes.refresh(targets.unwrap_or_default(), &self.context.route_socket, &interfaces, now);
+        self.aggregates.refresh(&self.context.route_socket, now);
         // Without the on-link routes, the first report and rules of a new speaker would leave this node out of connection
         // draining.
         if std::mem::replace(&mut self.snapshot, snapshot.clone()).is_none() {
@@ -83,7 +84,8 @@ impl Worker {
     pub(super) fn look_up_on_link_prefixes(&mut self) -> bool {
         let Some(snapshot) = &self.snapshot else { return false };
         let interfaces = self.interfaces();
-        match on_link_prefixes(addresses_without_subnet(&interfaces, snapshot, &self.context.node)) {
+        let addresses = addresses_without_subnet(&interfaces, snapshot, &self.context.node);
+        match on_link_prefixes(addresses, &self.context.route_socket) {
             Ok(found) => std::mem::replace(&mut self.on_link_prefixes, found) != self.on_link_prefixes,
             Err(error) => {
                 debug!(%error, "cannot look up the on-link routes; keeping the last result");

@@ -155,7 +155,7 @@ impl Speaker {
 
 fn rules_machine() -> RulesMachine {
     let numbers = RoutingNumbers::DEFAULT;
-    RulesMachine::new(RuleSettings { numbers, draining: ConnectionDraining::Auto, pod_failover: true })
+    RulesMachine::new(RuleSettings { numbers, draining: ConnectionDraining::Auto, pod_failover: true }, Timestamp::ZERO)
 }
 
 fn plan(machine: &mut RulesMachine, facts: Facts) -> RulePlan {

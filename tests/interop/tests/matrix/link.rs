@@ -118,7 +118,9 @@ pub(crate) async fn discard_routes(network: &Network) -> Result<()> {
         };
         let asks = async |from: Option<IpAddr>| {
             let (host, unused) = (network.host(2), unused.parse()?);
-            let ask = move || -> Result<bool> { Ok(ironlb_host::route::forwards_to_router(unused, from)?) };
+            let ask = move || -> Result<bool> {
+                Ok(ironlb_host::route::RouteSocket::open()?.forwards_to_router(unused, from)?)
+            };
             tokio::task::spawn_blocking(move || host.run(ask)).await??
         };
         let is = async |wanted: [bool; 2], when: &str| -> Result<()> {

@@ -38,9 +38,10 @@ pub(super) struct RulesThread {
 }
 
 impl RulesThread {
-    pub(super) fn new(draining: ConnectionDraining) -> Self {
+    pub(super) fn new(draining: ConnectionDraining, started: Timestamp) -> Self {
+        let settings = RuleSettings { numbers: RoutingNumbers::DEFAULT, draining, pod_failover: true };
         Self {
-            machine: RulesMachine::new(RuleSettings { numbers: RoutingNumbers::DEFAULT, draining, pod_failover: true }),
+            machine: RulesMachine::new(settings, started),
             loaded: Rules::default(),
             wake_at: None,
             listens: [false; 2],
