@@ -338,7 +338,7 @@ bench: prerequisites prerequisites-rest prerequisites-image ## run the benchmark
 
 # The files are checked first, because the release build takes long.
 .PHONY: compare metallb-files
-compare: metallb-files platform-site lab-bin lab-images prerequisites-image ## measure ironlb and MetalLB for the README's table and picture; METALLB=directory, RUNS=3
+compare: metallb-files platform-site lab-bin lab-images prerequisites-image ## measure ironlb and MetalLB for the table in docs/performance.md and the README's picture; METALLB=directory, RUNS=3
 	@scripts/prerequisites.sh compare
 	@$(PART) 'release images' scripts/images.sh release '$(RELEASE_IMAGES)' ironlb backend pause
 	@IRONLB_IMAGES='$(RELEASE_IMAGES)' $(PART) 'comparison' scripts/with-lab.sh $(BUILT)/compare "$$(realpath '$(METALLB)')" '$(RUNS)'

@@ -267,7 +267,7 @@ announce_demo() {
     local packages
     packages=$(missing_packages "$@" | xargs)
     [[ -z $packages && -e $cache/demo/demo ]] && rust_present && return 0
-    echo 'The first `make demo` needs 4 to 13 minutes on two cores. It adds this to the machine:'
+    echo 'The first `make demo` needs 4 to 14 minutes on two cores. It adds this to the machine:'
     [[ -z $packages ]] || echo "  - Debian packages, without starting their services: $packages"
     rust_present || echo "  - Rust, by rustup, in ${CARGO_HOME:-$HOME/.cargo} and ${RUSTUP_HOME:-$HOME/.rustup}"
     echo "  - Kubernetes, etcd and Helm from conda-forge (a download of 170 MB), in $cache"

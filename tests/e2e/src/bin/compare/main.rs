@@ -1,11 +1,17 @@
-//! `make compare` measures ironlb and MetalLB back to back, prints the table of the README, and draws its picture.
+//! `make compare` measures ironlb and MetalLB back to back, prints the table of `docs/performance.md`, and draws the README's picture.
 //!
 //! The arguments are the directory with MetalLB's files, and the number of runs. See `docs/design/measurements.md`.
 //!
-//! Each run gives each product a new site. Only [`product`] knows how they differ, so [`measure`] treats them alike.
+//! Each run gives each product three new sites: [`layer2`], [`moved_address`] and [`bgp`]. Only [`product`] knows how the
+//! products differ, so the measurements treat them alike.
 
-mod measure;
+mod bgp;
+mod clients;
+mod first_request;
+mod layer2;
+mod moved_address;
 mod product;
+mod speakers;
 mod table;
 mod workload;
 
@@ -16,9 +22,9 @@ use std::process::Command;
 use anyhow::{Context, Result, bail, ensure};
 use ironlb_e2e::cluster::TestCluster;
 use ironlb_e2e::release;
-use ironlb_lab::{Lifetime, Sandbox, SiteSpec, sandbox};
+use ironlb_lab::{Lifetime, Sandbox, SiteSpec, Software, sandbox};
 
-use crate::product::Product;
+use crate::product::{Pool, Product, Protocol};
 use crate::table::Figures;
 
 fn main() -> Result<()> {
@@ -38,8 +44,8 @@ async fn compare(sandbox: &Sandbox, directory: &Path, runs: NonZeroUsize) -> Res
     let (mut ironlb, mut metallb) = (Vec::new(), Vec::new());
     for run in 1..=runs.get() {
         // MetalLB comes first, so that a mistake in the user's files shows early.
-        metallb.push(measure_on_new_site(sandbox, Product::MetalLb { directory }, run).await?);
-        ironlb.push(measure_on_new_site(sandbox, Product::Ironlb, run).await?);
+        metallb.push(measure(sandbox, Product::MetalLb { directory }, run).await?);
+        ironlb.push(measure(sandbox, Product::Ironlb, run).await?);
         println!("\nThe medians after run {run} of {runs}:\n\n{}", table::markdown(&ironlb, &metallb));
         let picture = draw_failover(&records(Product::Ironlb, run), &records(Product::MetalLb { directory }, run))?;
         println!("\nThe picture of the failover in this run is {}", picture.display());
@@ -64,19 +70,44 @@ fn draw_failover(ironlb: &Path, metallb: &Path) -> Result<PathBuf> {
     Ok(picture)
 }
 
-async fn measure_on_new_site(sandbox: &Sandbox, product: Product<'_>, run: usize) -> Result<Figures> {
+async fn measure(sandbox: &Sandbox, product: Product<'_>, run: usize) -> Result<Figures> {
     let (name, records) = (product.name(), records(product, run));
     println!("\n{name}, run {run}; the clients' logs are in {}", records.display());
-    let cluster = TestCluster::without_ironlb(sandbox, SiteSpec::new(3).clients(2), &[], &records).await?;
-
-    let steps = async {
-        product.install(&cluster, workload::POOL).await.context("installation")?;
-        measure::all(&cluster).await
+    let sites = Sites { sandbox, product, records: &records };
+    let figures = async {
+        anyhow::Ok(Figures {
+            layer2: sites.measure_on_new(layer2::POOL, layer2::measure).await?,
+            move_millis: sites.measure_on_new(moved_address::POOL, moved_address::measure).await.context("a move")?,
+            bgp_percent: sites.measure_on_new(bgp::POOL, bgp::measure).await.context("BGP")?,
+        })
     };
-    let figures = cluster.site.watch(steps).await;
-    if figures.is_err() {
-        cluster.site.dump_logs().await;
+    figures.await.with_context(|| format!("{name}, run {run}"))
+}
+
+/// The sites of one product in one run.
+struct Sites<'a> {
+    sandbox: &'a Sandbox,
+    product: Product<'a>,
+    records: &'a Path,
+}
+
+impl Sites<'_> {
+    async fn measure_on_new<T>(&self, pool: Pool, measure: impl AsyncFnOnce(&TestCluster) -> Result<T>) -> Result<T> {
+        let spec = match pool.protocol {
+            Protocol::Layer2 => SiteSpec::new(3).clients(2),
+            Protocol::Bgp => SiteSpec::new(3).router_with_client(Software::Frr),
+        };
+        let cluster = TestCluster::without_ironlb(self.sandbox, spec, &[], self.records).await?;
+
+        let steps = async {
+            self.product.install(&cluster, pool).await.context("installation")?;
+            measure(&cluster).await
+        };
+        let figures = cluster.site.watch(steps).await;
+        if figures.is_err() {
+            cluster.site.dump_logs().await;
+        }
+        cluster.site.down().await?;
+        figures
     }
-    cluster.site.down().await?;
-    figures.with_context(|| format!("{name}, run {run}"))
 }

@@ -1,10 +1,26 @@
-//! Installs a load balancer with its default settings, and with one Layer 2 pool.
+//! Installs a load balancer with its default settings, and with one pool.
 
+use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use ironlb_e2e::cluster::TestCluster;
+use ironlb_e2e::fabric::{CLUSTER_AS, ROUTERS_AS};
 use ironlb_e2e::release;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Pool {
+    pub(crate) first: Ipv4Addr,
+    pub(crate) last: Ipv4Addr,
+    pub(crate) protocol: Protocol,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Protocol {
+    Layer2,
+    /// Each node has a session with the site's router.
+    Bgp,
+}
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Product<'a> {
@@ -23,27 +39,36 @@ impl Product<'_> {
         }
     }
 
-    /// Returns when all pods are ready, and the pool with this range of addresses exists.
-    pub(crate) async fn install(self, cluster: &TestCluster, range: &str) -> Result<()> {
+    /// Returns when all pods are ready, and the pool exists.
+    pub(crate) async fn install(self, cluster: &TestCluster, pool: Pool) -> Result<()> {
         match self {
-            Self::Ironlb => install_ironlb(cluster, range).await,
-            Self::MetalLb { directory } => install_metallb(cluster, directory, range).await,
+            Self::Ironlb => install_ironlb(cluster, pool).await,
+            Self::MetalLb { directory } => install_metallb(cluster, directory, pool).await,
         }
     }
 }
 
-async fn install_ironlb(cluster: &TestCluster, range: &str) -> Result<()> {
+async fn install_ironlb(cluster: &TestCluster, pool: Pool) -> Result<()> {
     release::install(cluster).await?;
-    let pool = format!(
-        "apiVersion: network.kubesphere.io/v1alpha2
-kind: Eip
-metadata: {{name: pool}}
-spec: {{address: {range}, protocol: layer2}}"
-    );
-    cluster.site.apply(&pool).await.map(drop)
+    let object = |kind: &str, name: &str, spec: String| {
+        format!(
+            "---\napiVersion: network.kubesphere.io/v1alpha2\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {{{spec}}}\n"
+        )
+    };
+    let range = format!("{}-{}", pool.first, pool.last);
+    let manifests = match pool.protocol {
+        Protocol::Layer2 => object("Eip", "pool", format!("address: {range}, protocol: layer2")),
+        Protocol::Bgp => {
+            let router = cluster.site.router(1).ipv4();
+            object("Eip", "pool", format!("address: {range}"))
+                + &object("BgpConf", "default", format!("as: {CLUSTER_AS}"))
+                + &object("BgpPeer", "router", format!("conf: {{peerAs: {ROUTERS_AS}, neighborAddress: {router}}}"))
+        }
+    };
+    cluster.site.apply(&manifests).await.map(drop)
 }
 
-async fn install_metallb(cluster: &TestCluster, directory: &Path, range: &str) -> Result<()> {
+async fn install_metallb(cluster: &TestCluster, directory: &Path, pool: Pool) -> Result<()> {
     let site = &cluster.site;
     for archive in ["controller.tar", "speaker.tar"] {
         site.import_image(&directory.join(archive)).await?;
@@ -56,15 +81,18 @@ async fn install_metallb(cluster: &TestCluster, directory: &Path, range: &str) -
             "MetalLB did not start. The lab cannot pull, so the archives must have the image names of the manifest",
         )?;
     }
-    let pool = format!(
-        "apiVersion: metallb.io/v1beta1
-kind: IPAddressPool
-metadata: {{name: pool, namespace: metallb-system}}
-spec: {{addresses: [{range}]}}
----
-apiVersion: metallb.io/v1beta1
-kind: L2Advertisement
-metadata: {{name: pool, namespace: metallb-system}}"
-    );
-    site.apply(&pool).await.map(drop)
+
+    let object = |version: &str, kind: &str, spec: &str| {
+        let metadata = "{name: pool, namespace: metallb-system}";
+        format!("---\napiVersion: metallb.io/{version}\nkind: {kind}\nmetadata: {metadata}\nspec: {{{spec}}}\n")
+    };
+    let addresses = object("v1beta1", "IPAddressPool", &format!("addresses: [{}-{}]", pool.first, pool.last));
+    let announcement = match pool.protocol {
+        Protocol::Layer2 => object("v1beta1", "L2Advertisement", ""),
+        Protocol::Bgp => {
+            let peer = format!("myASN: {CLUSTER_AS}, peerASN: {ROUTERS_AS}, peerAddress: {}", site.router(1).ipv4());
+            object("v1beta1", "BGPAdvertisement", "") + &object("v1beta2", "BGPPeer", &peer)
+        }
+    };
+    site.apply(&(addresses + &announcement)).await.map(drop)
 }

@@ -1,43 +1,52 @@
-//! The measurements on one site. Nothing here knows which product runs.
+//! The measurements on a site with a few Services in Layer 2.
 
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use futures::FutureExt as _;
 use ironlb_e2e::cluster::{ASKER, CLIENT, TestCluster};
-use ironlb_e2e::{owner, web};
+use ironlb_e2e::owner;
+use ironlb_lab::arp;
 use ironlb_lab::netns::NIC;
-use ironlb_lab::probe::{Failure, INTERVAL, Probe, Report};
-use ironlb_lab::{arp, usage};
 use tokio::time::sleep;
 
-use crate::table::{Figures, median};
-use crate::workload::{self, PORT, Services};
+use crate::clients::{Clients, check_health};
+use crate::first_request::{self, FirstRequest};
+use crate::product::{Pool, Protocol};
+use crate::speakers::Speakers;
+use crate::table::median;
+use crate::workload::{self, FAILING_NODE, NODES, ON_ALL_NODES, ON_OTHER_NODES, SETTLE, Services};
 
-const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// The node that loses its link.
-const FAILING_NODE: &str = NODES[0];
+pub(crate) const POOL: Pool =
+    Pool { first: Ipv4Addr::new(192, 168, 0, 100), last: Ipv4Addr::new(192, 168, 0, 200), protocol: Protocol::Layer2 };
 
-/// The Deployments: a pod on each node, a pod on each node but the failing one, and the two pods of the rollouts.
-const ON_ALL_NODES: &str = "all-nodes";
-const ON_OTHER_NODES: &str = "other-nodes";
+/// The Deployment with the two pods of the rollouts.
 const ROLLED_OUT: &str = "rolled-out";
 
-/// A request that takes longer counts as failed. Chosen: far above a round trip, and below the repetition of a SYN.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
-/// A client that is late looks like an outage, so the run fails. Chosen: below the shortest outage of both products.
-const CLIENT_DELAY: Duration = Duration::from_millis(200);
 /// How long a new Service may stay without an answer before the run fails.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
-/// The pause after new Services. Chosen: twice the time for which MetalLB repeats its announcements.
-const SETTLE: Duration = Duration::from_secs(10);
+
+/// The rows of the table describe the fields.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Layer2Figures {
+    pub(crate) outage_seconds: f64,
+    pub(crate) cluster_percent: f64,
+    pub(crate) local_percent: f64,
+    pub(crate) rollout_percent: f64,
+    pub(crate) memory_mib: f64,
+    pub(crate) cpu_seconds: f64,
+    pub(crate) first_answer_seconds: f64,
+    pub(crate) new_service: FirstRequest,
+    pub(crate) new_pod: FirstRequest,
+}
 
 /// Takes all measurements. The site has lost a node afterwards.
-pub(crate) async fn all(cluster: &TestCluster) -> Result<Figures> {
+pub(crate) async fn measure(cluster: &TestCluster) -> Result<Layer2Figures> {
     workload::deploy(cluster, ON_ALL_NODES, 3, &NODES).await?;
     workload::deploy(cluster, ON_OTHER_NODES, 2, &NODES[1..]).await?;
     workload::deploy(cluster, ROLLED_OUT, 2, &NODES).await?;
-    let mut services = Services::new(cluster);
+    let mut services = Services::new(cluster, POOL);
     // The first Service is not timed, because the product may still be reading its pool.
     let rolled_out = services.create(ROLLED_OUT, "Local").await?;
     time_to_arp_reply(cluster, rolled_out).await?;
@@ -45,10 +54,13 @@ pub(crate) async fn all(cluster: &TestCluster) -> Result<Figures> {
 
     let first_answer_seconds = new_services(cluster, &mut services).await.context("new Services")?;
     let Idle { memory_mib, cpu_seconds } = idle_minute(cluster).await.context("idle minute")?;
+    let new_service = first_request::on_ready_pods(cluster, &mut services).await.context("first request")?;
+    let new_pod = first_request::with_new_pod(cluster, &mut services).await.context("first request to a new pod")?;
+    sleep(SETTLE).await;
     let rollout_percent = rollouts(cluster, rolled_out).await.context("rollouts")?;
     let LostLink { outage_seconds, cluster_percent, local_percent } =
         lost_link(cluster, &mut services).await.context("lost link")?;
-    Ok(Figures {
+    Ok(Layer2Figures {
         outage_seconds,
         cluster_percent,
         local_percent,
@@ -56,6 +68,8 @@ pub(crate) async fn all(cluster: &TestCluster) -> Result<Figures> {
         memory_mib,
         cpu_seconds,
         first_answer_seconds,
+        new_service,
+        new_pod,
     })
 }
 
@@ -86,21 +100,11 @@ struct Idle {
 }
 
 async fn idle_minute(cluster: &TestCluster) -> Result<Idle> {
-    let mut speakers = Vec::new();
-    for node in cluster.site.nodes() {
-        let containers = node.containers().await?;
-        let speaker = containers.iter().find(|container| container.name.as_deref() == Some("speaker"));
-        speakers.push(speaker.with_context(|| format!("no speaker runs on {}", node.name()))?.lab_pid);
-    }
+    let speakers = Speakers::find(cluster).await?;
     sleep(SETTLE).await;
 
-    let before: Vec<Duration> = speakers.iter().copied().map(usage::cpu_time).collect::<Result<_>>()?;
-    sleep(Duration::from_mins(1)).await;
-    let (mut mib, mut seconds) = (Vec::new(), Vec::new());
-    for (pid, before) in speakers.into_iter().zip(before) {
-        mib.push(usage::memory(pid)?.now);
-        seconds.push((usage::cpu_time(pid)? - before).as_secs_f64());
-    }
+    let seconds = speakers.cpu_seconds_during(sleep(Duration::from_mins(1)).map(Ok)).await?;
+    let mib = speakers.memory_mib()?;
     println!("  each speaker in an idle minute: {mib:.1?} MiB, {seconds:.2?} s of CPU time");
     Ok(Idle { memory_mib: median(mib), cpu_seconds: median(seconds) })
 }
@@ -110,8 +114,9 @@ async fn rollouts(cluster: &TestCluster, vip: Ipv4Addr) -> Result<f64> {
     // A fixed time gives both products the same number of requests. Chosen: a rollout and the end of its old pods.
     const PERIOD: Duration = Duration::from_secs(15);
 
-    check_health(cluster, vip, 1).await?;
-    let clients = Clients::start(cluster, "rollouts", vip)?;
+    let client = cluster.site.netns(CLIENT);
+    check_health(cluster, &client, vip, 1).await?;
+    let clients = Clients::start(cluster, &client, "rollouts", vip)?;
     for _ in 0..4 {
         let begun = Instant::now();
         cluster.site.kubectl(&["rollout", "restart", "deployment", ROLLED_OUT]).await?;
@@ -140,16 +145,17 @@ async fn lost_link(cluster: &TestCluster, services: &mut Services<'_>) -> Result
     let with_cluster = services.create_owned_by(FAILING_NODE, ON_ALL_NODES, "Cluster").await?;
     let with_local = services.create_owned_by(FAILING_NODE, ON_ALL_NODES, "Local").await?;
     sleep(SETTLE).await;
-    check_health(cluster, without_pod, 2).await?;
-    check_health(cluster, with_cluster, 3).await?;
-    check_health(cluster, with_local, 1).await?;
+    let client = cluster.site.netns(CLIENT);
+    check_health(cluster, &client, without_pod, 2).await?;
+    check_health(cluster, &client, with_cluster, 3).await?;
+    check_health(cluster, &client, with_local, 1).await?;
     for vip in [without_pod, with_cluster, with_local] {
         owner::stays_with(cluster, vip, cluster.site.node_named(FAILING_NODE)?).await?;
     }
 
-    let without_pod = Clients::start(cluster, "lost-link-without-pod", without_pod)?;
-    let with_cluster = Clients::start(cluster, "lost-link-cluster", with_cluster)?;
-    let with_local = Clients::start(cluster, "lost-link-local", with_local)?;
+    let without_pod = Clients::start(cluster, &client, "lost-link-without-pod", without_pod)?;
+    let with_cluster = Clients::start(cluster, &client, "lost-link-cluster", with_cluster)?;
+    let with_local = Clients::start(cluster, &client, "lost-link-local", with_local)?;
     cluster.site.cable(FAILING_NODE, false)?;
     sleep(WINDOW).await;
     let (without_pod, with_cluster, with_local) =
@@ -163,64 +169,4 @@ async fn lost_link(cluster: &TestCluster, services: &mut Services<'_>) -> Result
         cluster_percent: with_cluster.print_failed_percent("lost link, Cluster"),
         local_percent: with_local.print_failed_percent("lost link, Local"),
     })
-}
-
-/// Checks that no request fails before a fault, and that pods on this number of nodes answer.
-async fn check_health(cluster: &TestCluster, vip: Ipv4Addr, nodes: usize) -> Result<()> {
-    let clients = Clients::start(cluster, &format!("before-{vip}"), vip)?;
-    sleep(Duration::from_secs(1)).await;
-    let Requests { tcp, udp } = clients.stop().await?;
-    for report in [tcp, udp] {
-        ensure!(report.failed() == 0, "requests fail without a fault, so the machine may be busy: {report}");
-        ensure!(report.by_node().len() == nodes, "pods on {nodes} nodes must answer: {report}");
-    }
-    Ok(())
-}
-
-/// Makes 100 new TCP connections and 100 UDP queries a second to one address.
-struct Clients {
-    tcp: Probe,
-    udp: Probe,
-}
-
-impl Clients {
-    fn start(cluster: &TestCluster, name: &str, vip: Ipv4Addr) -> Result<Self> {
-        let (host, target) = (cluster.site.netns(CLIENT), (vip, PORT).into());
-        Ok(Self {
-            tcp: Probe::start(&host, target, &cluster.record(&format!("{name}-tcp.log")), REQUEST_TIMEOUT)?,
-            udp: Probe::start_udp(
-                INTERVAL,
-                &host,
-                target,
-                &cluster.record(&format!("{name}-udp.log")),
-                REQUEST_TIMEOUT,
-            )?,
-        })
-    }
-
-    async fn stop(self) -> Result<Requests> {
-        let (tcp, udp) = tokio::try_join!(web::stop(self.tcp), web::stop(self.udp))?;
-        for report in [&tcp, &udp] {
-            ensure!(!report.by_failure().contains_key(&Failure::Client), "the client itself failed: {report}");
-            ensure!(report.latest_start < CLIENT_DELAY, "the client was late, so the machine is busy: {report}");
-        }
-        Ok(Requests { tcp, udp })
-    }
-}
-
-struct Requests {
-    tcp: Report,
-    udp: Report,
-}
-
-impl Requests {
-    /// Prints how many requests failed or were slow, and returns their percentage.
-    fn print_failed_percent(&self, what: &str) -> f64 {
-        let [tcp, udp] =
-            [&self.tcp, &self.udp].map(|report| format!("{} of {}", report.failed(), report.attempts.len()));
-        println!("  {what}: {tcp} TCP connections and {udp} UDP queries failed or were slow");
-        let failed = self.tcp.failed() + self.udp.failed();
-        let all = self.tcp.attempts.len() + self.udp.attempts.len();
-        100.0 * failed as f64 / all as f64
-    }
 }
