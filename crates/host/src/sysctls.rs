@@ -6,7 +6,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::str::FromStr;
 
-/// The most files that stay open. Chosen: a check reads about 20, unless it includes the interface of each pod.
+/// The maximum number of open files. Chosen: a check reads about 20 files, or more if it reads one for each pod.
 const MAX_FILES: usize = 64;
 
 /// Keeps each file open, because opening it costs more than reading it.
@@ -17,7 +17,7 @@ impl Sysctls {
     /// The number in `/proc/sys/PATH` now. `None` if it cannot be read.
     pub fn read<T: FromStr>(&self, path: &str) -> Option<T> {
         let mut files = self.0.borrow_mut();
-        // The file of an interface fails after a deletion or a rename, also if a new interface has the same name.
+        // Reading fails after the interface was deleted or renamed. A new interface with the same name has a new file.
         if let Some(number) = files.get(path).and_then(read_number) {
             return Some(number);
         }

@@ -181,7 +181,7 @@ impl LoadedTable {
 pub struct TableLookup(OwnedFd);
 
 impl TableLookup {
-    /// For the network namespace of this thread.
+    /// Opens the socket in the network namespace of this thread.
     ///
     /// # Errors
     /// The kernel lacks netfilter's netlink interface, or the process has too many open files.
@@ -241,8 +241,8 @@ pub(crate) fn receive(socket: &OwnedFd, buffer: &mut [u8]) -> io::Result<Vec<Net
     Ok(messages)
 }
 
-/// Sends a datagram that the table counts in [`PROBES`] and drops, unless a firewall drops it first. A socket that
-/// stayed open would be an open UDP port of the node.
+/// Sends a datagram that the table counts in [`PROBES`] and drops, unless a firewall drops it first. Each probe has
+/// its own socket, because an open socket would keep a UDP port of the node open.
 fn send_firewall_probe(vip: IpAddr) -> io::Result<()> {
     let target = SocketAddr::new(vip, PROBE_PORT);
     let socket = socket2::Socket::new(socket2::Domain::for_address(target), socket2::Type::DGRAM, None)?;
