@@ -195,7 +195,8 @@ impl Worker {
         }
 
         let have_routes_changed = self.routes.renew(&self.context.route_socket, &interfaces, clock::now());
-        self.look_up_on_link_prefixes() || have_routes_changed || self.checks.faults != faults_before
+        let have_prefixes_changed = self.look_up_on_link_prefixes();
+        have_routes_changed || have_prefixes_changed || self.checks.faults != faults_before
     }
 
     fn interfaces(&self) -> Arc<Interfaces> {

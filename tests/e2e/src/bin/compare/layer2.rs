@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use crate::clients::{Clients, check_health};
 use crate::first_request::{self, FirstRequest};
 use crate::product::{Pool, Protocol};
-use crate::speakers::Speakers;
+use crate::speakers::{CALM_DOWN, CPU_WINDOW, Speakers};
 use crate::table::median;
 use crate::workload::{self, FAILING_NODE, NODES, ON_ALL_NODES, ON_OTHER_NODES, SETTLE, Services};
 
@@ -53,7 +53,7 @@ pub(crate) async fn measure(cluster: &TestCluster) -> Result<Layer2Figures> {
     sleep(SETTLE).await;
 
     let first_answer_seconds = new_services(cluster, &mut services).await.context("new Services")?;
-    let Idle { memory_mib, cpu_seconds } = idle_minute(cluster).await.context("idle minute")?;
+    let Idle { memory_mib, cpu_seconds } = idle(cluster).await.context("idle speakers")?;
     let new_service = first_request::on_ready_pods(cluster, &mut services).await.context("first request")?;
     let new_pod = first_request::with_new_pod(cluster, &mut services).await.context("first request to a new pod")?;
     sleep(SETTLE).await;
@@ -96,17 +96,19 @@ async fn time_to_arp_reply(cluster: &TestCluster, vip: Ipv4Addr) -> Result<Durat
 /// The medians of the three speakers.
 struct Idle {
     memory_mib: f64,
+    /// For each minute.
     cpu_seconds: f64,
 }
 
-async fn idle_minute(cluster: &TestCluster) -> Result<Idle> {
+async fn idle(cluster: &TestCluster) -> Result<Idle> {
     let speakers = Speakers::find(cluster).await?;
-    sleep(SETTLE).await;
+    sleep(CALM_DOWN).await;
 
-    let seconds = speakers.cpu_seconds_during(sleep(Duration::from_mins(1)).map(Ok)).await?;
+    let seconds = speakers.cpu_seconds_during(sleep(CPU_WINDOW).map(Ok)).await?;
     let mib = speakers.memory_mib()?;
-    println!("  each speaker in an idle minute: {mib:.1?} MiB, {seconds:.2?} s of CPU time");
-    Ok(Idle { memory_mib: median(mib), cpu_seconds: median(seconds) })
+    println!("  each idle speaker: {mib:.1?} MiB, {seconds:.2?} s of CPU time in {CPU_WINDOW:?}");
+    let minutes = CPU_WINDOW.div_duration_f64(Duration::from_mins(1));
+    Ok(Idle { memory_mib: median(mib), cpu_seconds: median(seconds) / minutes })
 }
 
 /// Restarts the Deployment four times. Returns the percentage of failed or slow requests.

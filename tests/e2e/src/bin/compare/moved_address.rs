@@ -15,7 +15,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::product::{Pool, Protocol};
-use crate::speakers::Speakers;
+use crate::speakers::{CALM_DOWN, CPU_WINDOW, Speakers};
 use crate::workload::{self, NODES, ON_ALL_NODES, Services, service_name};
 
 /// The subnet of the site is too small for these Services.
@@ -23,12 +23,10 @@ pub(crate) const POOL: Pool =
     Pool { first: Ipv4Addr::new(10, 7, 0, 1), last: Ipv4Addr::new(10, 7, 7, 254), protocol: Protocol::Layer2 };
 
 const OTHER_SERVICES: usize = 1000;
-const MOVES: usize = 10;
 /// The time for each move. Chosen: it includes all work that follows a move. MetalLB repeats its announcements for 5 s,
 /// and ironlb saves its snapshot within 5 s.
 const PERIOD: Duration = Duration::from_secs(6);
-/// The pause after the Services. Chosen: after a busy time, ironlb's hellos cost more CPU time for a minute.
-const SETTLE: Duration = Duration::from_secs(70);
+const MOVES: usize = (CPU_WINDOW.as_secs() / PERIOD.as_secs()) as usize;
 
 /// Returns the milliseconds that one move adds to the CPU time of all speakers together.
 pub(crate) async fn measure(cluster: &TestCluster) -> Result<f64> {
@@ -38,7 +36,7 @@ pub(crate) async fn measure(cluster: &TestCluster) -> Result<f64> {
     set_endpoint(cluster, vip, NODES[0]).await?;
     create_other_services(cluster, &mut services).await?;
     let speakers = Speakers::find(cluster).await?;
-    sleep(SETTLE).await;
+    sleep(CALM_DOWN).await;
 
     // Both times include the same ARP requests. The API server drops a write that changes nothing.
     let at_rest = speakers.cpu_seconds_during(visit(cluster, vip, &NODES[..1])).await?;

@@ -6,6 +6,13 @@ use anyhow::{Context, Result};
 use ironlb_e2e::cluster::TestCluster;
 use ironlb_lab::usage;
 
+/// The pause between new Services and a measurement of CPU time. Chosen: ironlb keeps checking a new address for a minute,
+/// and after a busy time its hellos cost more for as long.
+pub(crate) const CALM_DOWN: Duration = Duration::from_secs(70);
+/// The length of a measurement of CPU time. An idle Go program collects its garbage every 2 minutes, so a shorter time
+/// would include that work only by chance.
+pub(crate) const CPU_WINDOW: Duration = Duration::from_mins(2);
+
 /// The process IDs, in the order of the nodes.
 pub(crate) struct Speakers(Vec<u32>);
 

@@ -68,7 +68,8 @@ const ROWS: [Row; 11] = [
     },
 ];
 
-/// The medians of the runs, with the better figure in bold. Each product must have a run.
+/// The medians of the runs. A figure is bold if each run of its product is better than each run of the other. Each product
+/// must have a run.
 pub(crate) fn markdown(ironlb: &[Figures], metallb: &[Figures]) -> String {
     let mut lines = vec!["| | ironlb | MetalLB |".to_owned(), "|---|---|---|".to_owned()];
     for row in ROWS {
@@ -80,40 +81,38 @@ pub(crate) fn markdown(ironlb: &[Figures], metallb: &[Figures]) -> String {
 
 impl Figure {
     fn cell(self, runs: &[Figures]) -> Cell {
-        let median_of = |figure: &dyn Fn(&Figures) -> f64| median(runs.iter().map(figure).collect());
-        let cell = |value: f64, decimals: usize, unit: &str| Cell {
-            value,
-            text: format!("{value:.decimals$}{unit}"),
+        let values = |figure: &dyn Fn(&Figures) -> f64| Vec::from_iter(runs.iter().map(figure));
+        let cell = |values: Vec<f64>, decimals: usize, unit: &str| Cell {
+            text: format!("{:.decimals$}{unit}", median(values.clone())),
+            values,
             remark: String::new(),
         };
         match self {
-            Self::Seconds(figure) => cell(median_of(&figure), 2, " s"),
-            Self::Millis(figure) => cell(median_of(&figure), 0, " ms"),
-            Self::Percent(figure) => cell(median_of(&figure), 1, "%"),
-            Self::Mib(figure) => cell(median_of(&figure), 0, " MiB"),
+            Self::Seconds(figure) => cell(values(&figure), 2, " s"),
+            Self::Millis(figure) => cell(values(&figure), 0, " ms"),
+            Self::Percent(figure) => cell(values(&figure), 1, "%"),
+            Self::Mib(figure) => cell(values(&figure), 0, " MiB"),
             Self::FirstRequest(figure) => Cell {
-                remark: format!(", {:.0} refused", median_of(&|run| figure(run).refused)),
-                ..cell(median_of(&|run| figure(run).seconds), 2, " s")
+                remark: format!(", {:.0} refused", median(values(&|run| figure(run).refused))),
+                ..cell(values(&|run| figure(run).seconds), 2, " s")
             },
         }
     }
 }
 
 struct Cell {
-    value: f64,
-    /// The rounded value with its unit.
+    /// One for each run.
+    values: Vec<f64>,
+    /// The rounded median with its unit.
     text: String,
     remark: String,
 }
 
 impl Cell {
     fn beside(&self, other: &Self) -> String {
-        let Self { value, text, remark } = self;
-        if *value < other.value && *text != other.text {
-            format!("**{text}**{remark}")
-        } else {
-            format!("{text}{remark}")
-        }
+        let Self { values, text, remark } = self;
+        let is_always_better = values.iter().all(|ours| other.values.iter().all(|theirs| ours < theirs));
+        if is_always_better && *text != other.text { format!("**{text}**{remark}") } else { format!("{text}{remark}") }
     }
 }
 
@@ -128,14 +127,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_shows_the_medians_and_marks_the_lower_one() {
+    fn a_row_shows_the_medians_and_marks_a_product_that_is_always_better() {
         struct Case {
             ironlb: &'static [f64],
             metallb: &'static [f64],
             cells: &'static str,
         }
         let cases = [
-            Case { ironlb: &[20.0, 900.0, 19.0], metallb: &[64.0, 1.0, 67.0], cells: "| **20 MiB** | 64 MiB |" },
+            Case { ironlb: &[20.0, 50.0, 19.0], metallb: &[64.0, 51.0, 67.0], cells: "| **20 MiB** | 64 MiB |" },
+            Case { ironlb: &[20.0, 52.0, 19.0], metallb: &[64.0, 67.0, 51.0], cells: "| 20 MiB | 64 MiB |" },
             Case { ironlb: &[70.0, 80.0], metallb: &[60.0, 62.0], cells: "| 75 MiB | **61 MiB** |" },
             Case { ironlb: &[20.1], metallb: &[20.2], cells: "| 20 MiB | 20 MiB |" },
         ];
