@@ -26,7 +26,7 @@ const OTHER_SERVICES: usize = 1000;
 /// The time for each move. Chosen: it includes all work that follows a move. MetalLB repeats its announcements for 5 s,
 /// and ironlb saves its snapshot within 5 s.
 const PERIOD: Duration = Duration::from_secs(6);
-const MOVES: usize = (CPU_WINDOW.as_secs() / PERIOD.as_secs()) as usize;
+const MOVES: u64 = CPU_WINDOW.as_secs() / PERIOD.as_secs();
 
 /// Returns the milliseconds that one move adds to the CPU time of all speakers together.
 pub(crate) async fn measure(cluster: &TestCluster) -> Result<f64> {
@@ -65,7 +65,7 @@ async fn create_other_services(cluster: &TestCluster, services: &mut Services<'_
 /// Puts the Service's only endpoint on each of these nodes in turn, and checks that the address follows.
 async fn visit(cluster: &TestCluster, vip: Ipv4Addr, nodes: &[&str]) -> Result<()> {
     let query = ArpQuery { requests: 1, ..ArpQuery::default() };
-    for node in nodes.iter().cycle().take(MOVES) {
+    for (_, node) in (0..MOVES).zip(nodes.iter().cycle()) {
         let end = Instant::now() + PERIOD;
         set_endpoint(cluster, vip, node).await?;
         sleep(PERIOD / 2).await;
