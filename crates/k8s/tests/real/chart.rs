@@ -256,6 +256,7 @@ async fn deletion_of_an_eip_in_use_succeeds_with_a_warning() -> Result<()> {
     Ok(())
 }
 
+/// The policy reads the Eips of all tests on the server, so no other test may use 198.18.0.0/16 or 2001:db8:18::/48.
 #[tokio::test]
 async fn new_external_ip_is_refused_only_if_an_eip_has_given_it_solely_to_other_namespaces() -> Result<()> {
     let (server, client) = (shared().await?, clients().await?.ordinary);
@@ -263,21 +264,17 @@ async fn new_external_ip_is_refused_only_if_an_eip_has_given_it_solely_to_other_
         create(&Api::<Namespace>::all(client.clone()), json!({"metadata": {"name": name}})).await?;
     }
     let eips: Api<api::Eip> = Api::all(client.clone());
-    let holders =
-        json!({"192.0.2.10": "holder/a", "2001:db8::a": "holder/a", "192.0.2.2": "holder/a;lister/b", "192.0.2.3": ""});
+    let holders = json!({"198.18.2.10": "holder/a", "2001:db8:18::a": "holder/a",
+                         "198.18.2.2": "holder/a;lister/b", "198.18.2.3": ""});
     for (name, spec, used) in [
-        ("listed-plain", json!({"address": "192.0.2.0/24"}), holders),
-        (
-            "listed-shared",
-            json!({"address": "198.51.100.1", "sharing": "Cluster"}),
-            json!({"198.51.100.1": "holder/a"}),
-        ),
+        ("listed-plain", json!({"address": "198.18.2.0/24"}), holders),
+        ("listed-shared", json!({"address": "198.18.3.1", "sharing": "Cluster"}), json!({"198.18.3.1": "holder/a"})),
         (
             "listed-node",
-            json!({"address": "198.51.100.2", "allowNodeAddresses": true}),
-            json!({"198.51.100.2": "holder/a"}),
+            json!({"address": "198.18.3.2", "allowNodeAddresses": true}),
+            json!({"198.18.3.2": "holder/a"}),
         ),
-        ("listed-unused", json!({"address": "198.51.100.3"}), json!(null)),
+        ("listed-unused", json!({"address": "198.18.3.3"}), json!(null)),
     ] {
         create(&eips, json!({"apiVersion": GROUP, "kind": "Eip", "metadata": {"name": name}, "spec": spec})).await?;
         eips.patch_status(name, &PatchParams::default(), &Patch::Merge(json!({"status": {"used": used}}))).await?;
@@ -287,7 +284,7 @@ async fn new_external_ip_is_refused_only_if_an_eip_has_given_it_solely_to_other_
         let spec = json!({"ports": [{"port": 80}], "externalIPs": entries});
         json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec})
     };
-    create(&services("lister"), service("old", &["192.0.2.10"])).await?;
+    create(&services("lister"), service("old", &["198.18.2.10"])).await?;
     // The message of the refusal, if there is one.
     let apply = async |namespace: &str, name: &str, entries: &[&str]| {
         let (options, object) = (PatchParams::apply("test").force().dry_run(), Patch::Apply(service(name, entries)));
@@ -300,34 +297,34 @@ async fn new_external_ip_is_refused_only_if_an_eip_has_given_it_solely_to_other_
         &["externalIPsPolicy.namespaces={exempt}"],
     )?;
     let in_force = async {
-        while apply("lister", "new", &["192.0.2.10"]).await.is_none() {
+        while apply("lister", "new", &["198.18.2.10"]).await.is_none() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
     tokio::time::timeout(crate::PATIENCE, in_force).await.context("the policy never takes effect")?;
 
     for (namespace, name, entries) in [
-        ("lister", "new", &["203.0.113.1", "192.0.2.10"][..]),
-        ("lister", "new", &["2001:DB8:0::000A"]),
-        ("lister", "old", &["192.0.2.10", "2001:db8::a"]),
-        ("hold", "new", &["192.0.2.2"]),
+        ("lister", "new", &["198.18.4.1", "198.18.2.10"][..]),
+        ("lister", "new", &["2001:DB8:18:0::000A"]),
+        ("lister", "old", &["198.18.2.10", "2001:db8:18::a"]),
+        ("hold", "new", &["198.18.2.2"]),
     ] {
         let message = apply(namespace, name, entries).await.with_context(|| format!("{entries:?} is accepted"))?;
         ensure!(message.contains("annotation ironlb.io/addresses"), "{entries:?}: {message}");
     }
     // Newer API servers reject these spellings themselves.
-    for entry in ["192.000.02.010", "::ffff:192.0.2.10", "0:0::FFFF:c000:20a", "2001:db8::0000a"] {
+    for entry in ["198.018.02.010", "::ffff:198.18.2.10", "0:0::FFFF:c612:20a", "2001:db8:18::0000a"] {
         ensure!(apply("lister", "new", &[entry]).await.is_some(), "{entry} is accepted");
     }
     for (why, namespace, name, entries) in [
         ("no entry", "lister", "new", &[][..]),
-        ("the holder's namespace", "holder", "new", &["192.0.2.10", "2001:db8::a"]),
-        ("one of the holders' namespaces", "lister", "new", &["192.0.2.2"]),
-        ("an exempt namespace", "exempt", "new", &["192.0.2.10"]),
-        ("free addresses", "lister", "new", &["192.0.2.100", "192.0.2.3", "2001:db8::a0", "198.51.100.3"]),
-        ("sharing: Cluster", "lister", "new", &["198.51.100.1"]),
-        ("allowNodeAddresses", "lister", "new", &["198.51.100.2"]),
-        ("an existing entry, and one outside all Eips", "lister", "old", &["203.0.113.1", "192.0.2.10"]),
+        ("the holder's namespace", "holder", "new", &["198.18.2.10", "2001:db8:18::a"]),
+        ("one of the holders' namespaces", "lister", "new", &["198.18.2.2"]),
+        ("an exempt namespace", "exempt", "new", &["198.18.2.10"]),
+        ("free addresses", "lister", "new", &["198.18.2.100", "198.18.2.3", "2001:db8:18::a0", "198.18.3.3"]),
+        ("sharing: Cluster", "lister", "new", &["198.18.3.1"]),
+        ("allowNodeAddresses", "lister", "new", &["198.18.3.2"]),
+        ("an existing entry, and one outside all Eips", "lister", "old", &["198.18.4.1", "198.18.2.10"]),
     ] {
         assert_eq!(apply(namespace, name, entries).await, None, "{why}");
     }
