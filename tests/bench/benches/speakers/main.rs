@@ -36,7 +36,7 @@ const FIRST_ANSWER_WITH_WARN: Duration = Duration::from_millis(500);
 const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 81.0)];
 
 /// The wake-ups of an idle speaker in a second, with three nodes. Chosen: a tenth above the measured value.
-const WAKE_UPS: u64 = 45;
+const WAKE_UPS: u64 = 26;
 
 /// A speaker announces at most this number of vips in a second (`--announce-rate`).
 const PACE: u32 = 500;
