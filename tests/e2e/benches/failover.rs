@@ -47,8 +47,8 @@ fn limit(scenario: &str, what: &str) -> Option<u64> {
         (_, "last late TCP connection" | "last lost UDP query") => 700,
         // The old leader releases its Lease.
         ("leader-stopped", _) => 3_000,
-        // The same as below, but the policy takes effect up to 5 s after its creation.
-        ("leader-refused", _) => 27_000,
+        // The policy takes effect up to 5 s after its creation.
+        ("leader-refused", _) => 25_000,
         // A candidate sees the last renewal up to 2 s late, and the Lease lasts 15 s from then. The new leader waits 4 s,
         // because the API server may still process a request of the old one. 1 s is for its lists and writes.
         (_, "until the next address") => 22_000,
